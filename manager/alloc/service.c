@@ -247,11 +247,23 @@ static void advance_past_new_vips(struct allocator *a, const Pb__Service *old,
 	}
 }
 
+/* The service that has replaced `removed` under another name claims the same addresses. */
+static void keep_claims_of_heir(struct allocator *a, const Pb__Service *removed)
+{
+	const Pb__TaskSpec *t = removed->spec->task;
+
+	for (size_t i = 0; t != NULL && t->standalone == NULL && i < t->n_networks; i++)
+		if (allocator_claimed_address(t->networks[i], 1) != 0)
+			allocator_reserve_claims(a, /* tx */ NULL, t->networks[i]->network_id);
+}
+
 void allocator_on_service_change(struct allocator *a, const Pb__Service *old,
 				 const Pb__Service *new)
 {
 	mark_service(a, old, false);
 	mark_service(a, new, true);
+	if (new == NULL)
+		keep_claims_of_heir(a, old);
 	advance_past_new_vips(a, old, new);
 	if (old != NULL && old->n_vips > (new != NULL ? new->n_vips : 0))
 		a->should_retry_tasks = true;
@@ -607,13 +619,20 @@ int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw
 	return rc;
 }
 
+static bool begins_removal(const struct store_tx *tx, const Pb__Service *stored)
+{
+	const Pb__Service *edited = store_tx_get(tx, PB__KIND__KIND_SERVICE, stored->id);
+
+	return !stored->removing && edited != NULL && edited->removing;
+}
+
 /*
  * Finds another service that claims any of `n` consecutive addresses in this network, beginning
- * with `first`.
+ * with `first`. One that `tx` removes does not count: its heir's task waits until the address is free.
  */
-static const Pb__Service *find_claimant(const struct allocator *a, uint64_t service_id,
-					const Pb__TaskSpec *spec, uint64_t network_id,
-					uint32_t first, uint64_t n)
+static const Pb__Service *find_claimant(const struct allocator *a, const struct store_tx *tx,
+					uint64_t service_id, const Pb__TaskSpec *spec,
+					uint64_t network_id, uint32_t first, uint64_t n)
 {
 	struct store_iter it = {0};
 
@@ -628,7 +647,8 @@ static const Pb__Service *find_claimant(const struct allocator *a, uint64_t serv
 			uint32_t other_first = allocator_claimed_address(t->networks[i], 1);
 
 			if (t->networks[i]->network_id == network_id && other_first != 0 &&
-			    other_first < first + n && first < other_first + n_claims(s->spec))
+			    other_first < first + n && first < other_first + n_claims(s->spec) &&
+			    !begins_removal(tx, s))
 				return s;
 		}
 	}
@@ -683,7 +703,7 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 			       "service %s: the address range starting at %s includes the gateway "
 			       "of network %s",
 			       spec->name, attachment->ipv4_address, attachment->name);
-	other = find_claimant(a, service_id, spec->task, attachment->network_id, first,
+	other = find_claimant(a, tx, service_id, spec->task, attachment->network_id, first,
 			      n_addresses);
 	if (other != NULL)
 		return sw_fail(err, other->removing ? SW_EUNAVAIL : SW_EPRECOND,

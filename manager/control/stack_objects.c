@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "manager/control/compose_checks.h"
 #include "manager/control/compose_labels.h"
+#include "manager/control/orphan_ports.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/stack_checks.h"
 #include "manager/control/stack_merge.h"
@@ -184,9 +185,6 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool
 	ctl_normalize_ports(d->store, copy);
 	ctl_warn_about_own_ports(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
 	rc = ctl_resolve_names(d->tx, copy, err);
-	if (rc == 0)
-		rc = allocator_check_fixed_addresses(leader_get_allocator(d->control->env.leader),
-						     d->tx, old != NULL ? old->id : 0, copy, err);
 	if (rc != 0) {
 		msg_free(&copy->base);
 		return rc;
@@ -203,14 +201,19 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool
 	return 0;
 }
 
-/* Called after all services have been applied, because one service may take over another's port. */
-static int check_service_ports_are_free(struct deployment *d, const Pb__ServiceSpec *spec,
-					struct sw_error *err)
+/* Called last, because a service may take over another's port, or the address of one that goes. */
+static int check_ports_and_addresses(struct deployment *d, const Pb__ServiceSpec *spec,
+				     struct sw_error *err)
 {
 	uint64_t id;
 
 	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) != 0)
 		return sw_fail(err, SW_EINTERNAL, "service %s was not created", spec->name);
+	const Pb__Service *s = store_tx_get(d->tx, PB__KIND__KIND_SERVICE, id);
+
+	if (allocator_check_fixed_addresses(leader_get_allocator(d->control->env.leader), d->tx, id,
+					    s->spec, err) != 0)
+		return err->code;
 	return ctl_check_ports_available(d->control, d->tx, id, spec, err);
 }
 
@@ -297,7 +300,9 @@ int stack_apply_objects(struct deployment *d, struct sw_error *err)
 		ctl_update_dependent_services(d->control, d->tx);
 	if (rc == 0 && d->request->prune && d->old != NULL)
 		stack_prune(d);
+	if (rc == 0 && d->rules->takes_idle_ports)
+		orphan_ports_release(d);
 	for (size_t i = 0; rc == 0 && i < spec->n_services; i++)
-		rc = check_service_ports_are_free(d, spec->services[i], err);
+		rc = check_ports_and_addresses(d, spec->services[i], err);
 	return rc;
 }

@@ -16,6 +16,7 @@ static const struct deploy_rules compose_rules = {
 	.reviews_project = true,
 	.inherits_mounts = true,
 	.moves_data = true,
+	.takes_idle_ports = true,
 	.retries_given_up = true,
 	.announces_scaling = true,
 	.keeps_containers = true,
