@@ -310,8 +310,65 @@ static void note_if_left_finished(const struct store_tx *tx, const Pb__StackSpec
 				    s->spec->name, stack->name, key));
 }
 
+/* Whether the service has done its work, and the deploy does not ask for that again. */
+static bool stays_finished(const struct deployment *d, const char *name)
+{
+	const Pb__Service *s =
+		(const Pb__Service *)store_find_by_name(d->store, PB__KIND__KIND_SERVICE, name);
+
+	if (s == NULL ||
+	    redeploy_gives_new_tasks(d->tx, store_tx_get(d->tx, PB__KIND__KIND_SERVICE, s->id)))
+		return false;
+	if (service_is_job(s))
+		return service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED);
+	return store_count_completed_slots(d->store, s) >= s->spec->replicas;
+}
+
+static bool awaits_dependencies(const struct deployment *d, const char *name)
+{
+	const Pb__Service *s =
+		(const Pb__Service *)store_find_by_name(d->store, PB__KIND__KIND_SERVICE, name);
+
+	if (s == NULL)
+		return true;
+	const Pb__Service *deployed = store_tx_get(d->tx, PB__KIND__KIND_SERVICE, s->id);
+
+	return !deployed->dependencies_met || needs_start(d->tx, s, /* reruns */ false);
+}
+
+/* Adds the names of the services that must run before `spec` can: for their network, or their health. */
+static void add_prerequisites(const struct deployment *d, const Pb__ServiceSpec *spec,
+			      struct sw_strmap *names)
+{
+	bool needs_others = spec->task->n_anchors + spec->n_depends_on > 0;
+
+	if (!needs_others || !deployment_selects(d, spec) || stays_finished(d, spec->name))
+		return;
+	for (size_t i = 0; i < spec->task->n_anchors; i++)
+		if (spec->task->anchors[i]->network)
+			sw_strmap_set(names, spec->task->anchors[i]->service, NULL);
+	if (!awaits_dependencies(d, spec->name))
+		return;
+	for (size_t i = 0; i < spec->n_depends_on; i++)
+		if (spec->depends_on[i]->condition == PB__CONDITION__SERVICE_HEALTHY)
+			sw_strmap_set(names, spec->depends_on[i]->service, NULL);
+}
+
+/* A finished service usually stays so, but not if another would then wait for ever. */
+static bool must_rerun(const struct deployment *d, const Pb__Service *s,
+		       const struct sw_strmap *prerequisites)
+{
+	return d->request->rerun_finished ||
+	       (sw_strmap_has(prerequisites, s->spec->name) && !service_is_job(s) &&
+		stays_finished(d, s->spec->name));
+}
+
 void service_action_start_selected(struct deployment *d)
 {
+	struct sw_strmap prerequisites = {0};
+
+	for (size_t i = 0; i < d->spec->n_services; i++)
+		add_prerequisites(d, d->spec->services[i], &prerequisites);
 	for (size_t i = 0; i < d->spec->n_services; i++) {
 		const Pb__ServiceSpec *spec = d->spec->services[i];
 		uint64_t id;
@@ -323,9 +380,11 @@ void service_action_start_selected(struct deployment *d)
 
 		if (d->request->no_start)
 			create_without_start(d->tx, id, old == NULL);
-		else if (old != NULL && start_service(d->tx, old, d->request->rerun_finished))
+		else if (old != NULL &&
+			 start_service(d->tx, old, must_rerun(d, old, &prerequisites)))
 			deployment_edit_note(d, id)->is_started = true;
 		else if (old != NULL)
 			note_if_left_finished(d->tx, d->spec, old, d->reply);
 	}
+	sw_strmap_fini(&prerequisites, NULL);
 }
