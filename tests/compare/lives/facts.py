@@ -243,7 +243,10 @@ def is_owner_by_chance(key: str, dockers: Facts, ours: Facts, step_number: int, 
 
 
 def finds_more(key: str, dockers: Facts, ours: Facts) -> bool:
-    return aspect_of(key) == "finds" and set(dockers.get(key, "").split()) < set(ours.get(key, "").split())
+    """Whether each replica in Docker has a match here with all of its files, and no replica here is without such a match."""
+    theirs, own = ([set(files.split()) - {ABSENT} for files in facts.get(key, "").split("|")] for facts in (dockers, ours))
+    return (aspect_of(key) == "finds" and all(any(some <= more for more in own) for some in theirs) and
+            all(any(some <= more for some in theirs) for more in own))
 
 
 def mark_services(marks: Services, step: str, before: Facts, after: Facts) -> None:

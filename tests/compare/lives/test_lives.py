@@ -209,6 +209,12 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds({}, {"web owner /files": "70:70"}, "compose up", web), ["owner after up"])
         self.assertEqual(self.kinds({"web finds /data": "web.2.data=0"}, {}, "compose up", web), ["finds after up"])
 
+    def test_finding_more_must_hold_for_each_replica(self) -> None:
+        key = "web finds /data"
+        self.assertTrue(facts.finds_more(key, {key: "old new | new"}, {key: "old new"}))
+        self.assertFalse(facts.finds_more(key, {key: "old new"}, {key: "old new | new"}))
+        self.assertFalse(facts.finds_more(key, {key: "old new | new"}, {key: "new"}))
+
     def test_only_losing_an_address_is_a_difference(self) -> None:
         kept = {"web keeps": "its addresses"}
         self.assertEqual(self.kinds({}, kept, "compose restart", {}), [])
