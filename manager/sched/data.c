@@ -221,6 +221,21 @@ static bool is_taken_along(const struct home_search *search, const Pb__VolumeGro
 	       search->group->revision->created_ms <= group->state_ms;
 }
 
+/*
+ * Whether the deploy that made the task has also begun to move the group, to bring services together.
+ * If the task started on the old node meanwhile, it would create their shared volumes there.
+ */
+static bool is_moved_for_task(const struct home_search *search, const Pb__VolumeGroup *group)
+{
+	return group->state == PB__GROUP_STATE__GROUP_COPYING &&
+	       search->group->revision->created_ms == group->state_ms;
+}
+
+static uint64_t home_of_group(const struct home_search *search, const Pb__VolumeGroup *group)
+{
+	return is_moved_for_task(search, group) ? group_target_id(group) : group_home_id(group);
+}
+
 static void consider_copies(struct home_search *search, const struct companion *member,
 			    const struct tie *tie)
 {
@@ -237,7 +252,7 @@ static void consider_copies(struct home_search *search, const struct companion *
 		const Pb__VolumeGroup *group =
 			store_tx_get(search->tx, PB__KIND__KIND_VOLUME_GROUP, c->group_id);
 		struct node_info *n = node_info_get(
-			search->sched, group != NULL ? group_home_id(group) : c->node_id);
+			search->sched, group != NULL ? home_of_group(search, group) : c->node_id);
 
 		/* A companion's data is on its way to the task's own. */
 		if (group != NULL && search->best.affinity == AFFINITY_OWN_COPY &&
@@ -440,6 +455,8 @@ static char *find_obstacle(const struct home_search *search, const struct home_n
 
 	if (h->group->newer != NULL)
 		return describe_newer_data(search->sched, h);
+	if (is_moved_for_task(search, h->group))
+		return sw_asprintf("%s is being moved to another node", h->subject);
 	if (n == NULL) {
 		advice = suggest_ways_out(search->sched, h);
 		return sw_asprintf("%s was on a node that has been removed. %s", h->subject,

@@ -28,9 +28,9 @@ static bool holds_data(const struct store_tx *tx, const Pb__VolumeCopy *c)
 	return c->n_users > 0 || (item != NULL && !item->is_empty);
 }
 
-/* Returns the copy that the service's first replica has used, or else the only one. May be NULL. */
+/* Returns the copy that the slot has used, or else the only one. May be NULL. */
 static const Pb__VolumeCopy *find_copy(const struct store_tx *tx, const Pb__Service *s,
-				       const struct tie *tie)
+				       uint32_t slot, const struct tie *tie)
 {
 	const Pb__VolumeCopy *other = NULL;
 	struct copy_iter it = {0};
@@ -41,7 +41,7 @@ static const Pb__VolumeCopy *find_copy(const struct store_tx *tx, const Pb__Serv
 	for (const Pb__VolumeCopy *c; (c = copies_next(tx, tie->name, &it)) != NULL;) {
 		if (!holds_data(tx, c))
 			continue;
-		if (copy_has_user(c, s->id, 1))
+		if (copy_has_user(c, s->id, slot))
 			return c;
 		other = c;
 		n_others++;
@@ -50,10 +50,11 @@ static const Pb__VolumeCopy *find_copy(const struct store_tx *tx, const Pb__Serv
 	return n_others == 1 && member_name_is_valid(tie->name) ? other : NULL;
 }
 
-/* Returns the node that has the service's data for the tie, or is about to get it; or 0. */
-static uint64_t find_home(const struct store_tx *tx, const Pb__Service *s, const struct tie *tie)
+/* Returns the node that has the slot's data for the tie, or is about to get it; or 0. */
+static uint64_t find_home(const struct store_tx *tx, const Pb__Service *s, uint32_t slot,
+			  const struct tie *tie)
 {
-	const Pb__VolumeCopy *c = find_copy(tx, s, tie);
+	const Pb__VolumeCopy *c = find_copy(tx, s, slot, tie);
 
 	if (c == NULL)
 		return 0;
@@ -62,9 +63,10 @@ static uint64_t find_home(const struct store_tx *tx, const Pb__Service *s, const
 	return g != NULL && group_target_id(g) != 0 ? group_target_id(g) : c->node_id;
 }
 
-/* Something that a service must run beside. The pointers are borrowed. */
+/* Something that a replica must run beside. */
 struct spot {
 	const Pb__Service *service;
+	uint32_t slot;
 	const struct tie *tie; /* NULL for the running task of an anchor */
 	uint64_t node_id;
 };
@@ -72,30 +74,36 @@ struct spot {
 struct spots {
 	struct spot *items;
 	size_t n, cap;
+	struct ties *ties; /* a list for each replica, which the items point into */
+	size_t n_ties, ties_cap;
 };
 
 static void spots_fini(struct spots *spots)
 {
+	for (size_t i = 0; i < spots->n_ties; i++)
+		ties_fini(&spots->ties[i]);
+	free(spots->ties);
 	free(spots->items);
 }
 
 static void spots_add(struct spots *spots, struct spot spot)
 {
-	if (spots->n == spots->cap) {
-		spots->cap = 2 * spots->cap + 4;
-		spots->items = sw_realloc(spots->items, spots->cap * sizeof *spots->items);
-	}
+	sw_grow(spots->items, spots->cap, spots->n + 1);
 	spots->items[spots->n++] = spot;
 }
 
-static void add_data(const struct store_tx *tx, const Pb__Service *s, const struct ties *ties,
+static void add_data(const struct store_tx *tx, const Pb__Service *s, uint32_t slot,
 		     struct spots *spots)
 {
-	for (size_t i = 0; i < ties->n; i++) {
-		uint64_t node_id = find_home(tx, s, &ties->items[i]);
+	const struct ties ties = ties_of_slot(s, slot);
+
+	sw_grow(spots->ties, spots->ties_cap, spots->n_ties + 1);
+	spots->ties[spots->n_ties++] = ties;
+	for (size_t i = 0; i < ties.n; i++) {
+		uint64_t node_id = find_home(tx, s, slot, &ties.items[i]);
 
 		if (node_id != 0)
-			spots_add(spots, (struct spot){s, &ties->items[i], node_id});
+			spots_add(spots, (struct spot){s, slot, &ties.items[i], node_id});
 	}
 }
 
@@ -125,7 +133,7 @@ static void add_running_anchor(const struct store_tx *tx, const Pb__Service *s, 
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(store_tx_get_store(tx), s->id, &it)) != NULL;)
 		if (t->node_id != 0 && task_counts_as_replica(t))
-			spots_add(spots, (struct spot){s, /* tie */ NULL, t->node_id});
+			spots_add(spots, (struct spot){s, t->slot, /* tie */ NULL, t->node_id});
 }
 
 /* A refused move leaves a new group in the transaction, so the usual obstacles are ruled out first. */
@@ -215,8 +223,14 @@ static char *describe_move(const struct store *store, const struct spot *from,
 			   const struct spot *to)
 {
 	sw_autofree char *data = tie_describe(from->tie);
-	sw_autofree char *aim = to->service != from->service ? sw_strdup(to->service->spec->name)
-							     : tie_describe(to->tie);
+	sw_autofree char *aim = NULL;
+
+	if (to->service != from->service)
+		aim = sw_strdup(to->service->spec->name);
+	else if (to->slot != from->slot)
+		aim = sw_asprintf("its replica %u", to->slot);
+	else
+		aim = tie_describe(to->tie);
 
 	return sw_asprintf("Moving %s from %s to %s, because service %s must now run beside %s",
 			   data, row_node_name(store, from->node_id),
@@ -226,7 +240,8 @@ static char *describe_move(const struct store *store, const struct spot *from,
 static void begin_move(struct reunion *r, const struct spot *from, const struct spot *to)
 {
 	/* An earlier move may take this data along. */
-	if (from->tie == NULL || find_home(r->tx, from->service, from->tie) == to->node_id)
+	if (from->tie == NULL ||
+	    find_home(r->tx, from->service, from->slot, from->tie) == to->node_id)
 		return;
 	sw_autofree char *name = member_display_name(from->tie->name);
 	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
@@ -243,9 +258,9 @@ static void begin_move(struct reunion *r, const struct spot *from, const struct 
 static bool is_used_by_its_service(const struct store_tx *tx, const struct spot *spot)
 {
 	const Pb__VolumeCopy *c =
-		spot->tie != NULL ? find_copy(tx, spot->service, spot->tie) : NULL;
+		spot->tie != NULL ? find_copy(tx, spot->service, spot->slot, spot->tie) : NULL;
 
-	return c != NULL && copy_has_user(c, spot->service->id, 1);
+	return c != NULL && copy_has_user(c, spot->service->id, spot->slot);
 }
 
 static const struct spot *find_spot_elsewhere(const struct spots *spots)
@@ -254,6 +269,27 @@ static const struct spot *find_spot_elsewhere(const struct spots *spots)
 		if (spots->items[i].node_id != spots->items[0].node_id)
 			return &spots->items[i];
 	return NULL;
+}
+
+/* Whether the member's other replicas get new tasks, which belong on the same node as its first. */
+static bool has_tied_replicas(const struct store_tx *tx, const struct companions *c,
+			      const struct companion *member)
+{
+	const Pb__Service *s = member->service;
+
+	if (s->spec->replicas < 2 || !gets_new_tasks(tx, s) || spec_needs_several_nodes(s->spec))
+		return false;
+	sw_auto(ties) struct ties second =
+		ties_with_bridges(tx, s, s->spec->task, &(Pb__Task){.slot = 2});
+
+	for (size_t i = 0; i < member->ties.n; i++) {
+		const struct tie *tie = &member->ties.items[i];
+		bool is_shared = tie == c->replica_link || companions_share(c, member, tie);
+
+		if (is_shared && ties_find(&second, tie->name) != NULL)
+			return true;
+	}
+	return false;
 }
 
 static void reunite_companions(struct reunion *r, const Pb__Service *s)
@@ -266,7 +302,10 @@ static void reunite_companions(struct reunion *r, const Pb__Service *s)
 		const Pb__Service *member = c.members[i].service;
 
 		ordered_map_set(&r->examined, ordered_map_id_key(member->id), r);
-		add_data(r->tx, member, &c.members[i].ties, &spots);
+		add_data(r->tx, member, /* slot */ 1, &spots);
+		if (has_tied_replicas(r->tx, &c, &c.members[i]))
+			for (uint32_t slot = 2; slot <= member->spec->replicas; slot++)
+				add_data(r->tx, member, slot, &spots);
 		add_running_anchor(r->tx, member, &spots);
 	}
 	const struct spot *target =
@@ -284,10 +323,9 @@ static void reunite_companions(struct reunion *r, const Pb__Service *s)
 
 static bool has_data(const struct store_tx *tx, const Pb__Service *s)
 {
-	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
 	sw_auto(spots) struct spots spots = {0};
 
-	add_data(tx, s, &ties, &spots);
+	add_data(tx, s, /* slot */ 1, &spots);
 	return spots.n > 0;
 }
 
@@ -352,10 +390,9 @@ static int check_anchor(const struct store_tx *tx, const struct spot *own, const
 
 	if (anchor == NULL || anchor->spec->replicas != 1)
 		return 0;
-	sw_auto(ties) struct ties ties = ties_of_slot(anchor, 1);
 	sw_auto(spots) struct spots spots = {0};
 
-	add_data(tx, anchor, &ties, &spots);
+	add_data(tx, anchor, /* slot */ 1, &spots);
 	for (size_t i = 0; i < spots.n; i++)
 		if (spots.items[i].node_id == own->node_id)
 			return 0;
@@ -366,10 +403,9 @@ static int check_service(const struct store_tx *tx, const struct sched *sched, c
 			 struct sw_error *err)
 {
 	const Pb__TaskSpec *task = s->spec->task;
-	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
 	sw_auto(spots) struct spots spots = {0};
 
-	add_data(tx, s, &ties, &spots);
+	add_data(tx, s, /* slot */ 1, &spots);
 	if (spots.n == 0)
 		return 0;
 	const struct spot *own = &spots.items[0], *elsewhere = find_spot_elsewhere(&spots);
