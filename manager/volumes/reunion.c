@@ -67,7 +67,7 @@ static uint64_t find_home(const struct store_tx *tx, const Pb__Service *s, uint3
 struct spot {
 	const Pb__Service *service;
 	uint32_t slot;
-	const struct tie *tie; /* NULL for the running task of an anchor */
+	const struct tie *tie; /* NULL for a task that keeps running */
 	uint64_t node_id;
 };
 
@@ -123,16 +123,16 @@ static bool is_up(const struct store *store, uint64_t node_id)
 	return n != NULL && n->state == PB__NODE_STATE__NODE_READY;
 }
 
-/* An anchor without data could follow its sidecar, but its container would lose its files. */
-static void add_running_anchor(const struct store_tx *tx, const Pb__Service *s, struct spots *spots)
+/* A service without data could follow the others, but its container would lose its files. */
+static void add_running_task(const struct store_tx *tx, const Pb__Service *s, struct spots *spots)
 {
 	struct store_iter it = {0};
 
-	if (!s->spec->has_sidecars || s->spec->replicas != 1 || gets_new_tasks(tx, s))
+	if (s->one_off || s->spec->replicas != 1 || gets_new_tasks(tx, s))
 		return;
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(store_tx_get_store(tx), s->id, &it)) != NULL;)
-		if (t->node_id != 0 && task_counts_as_replica(t))
+		if (t->node_id != 0 && !t->moving && task_counts_as_replica(t))
 			spots_add(spots, (struct spot){s, t->slot, /* tie */ NULL, t->node_id});
 }
 
@@ -189,12 +189,22 @@ static const struct spot *find_most_used(const struct store_tx *tx, const struct
 	return best;
 }
 
-/* Returns a spot on the node to which all others can go, or NULL. */
+static const struct spot *find_spot_elsewhere(const struct spots *spots)
+{
+	for (size_t i = 1; i < spots->n; i++)
+		if (spots->items[i].node_id != spots->items[0].node_id)
+			return &spots->items[i];
+	return NULL;
+}
+
+/* Returns a spot on the node to which all others can go. NULL if there is none, or no need. */
 static const struct spot *find_target(const struct store_tx *tx, const struct companions *c,
 				      const struct spots *spots)
 {
 	const struct spot *fixed = NULL;
 
+	if (find_spot_elsewhere(spots) == NULL)
+		return NULL;
 	for (size_t i = 0; i < spots->n; i++) {
 		const struct spot *spot = &spots->items[i];
 
@@ -263,14 +273,6 @@ static bool is_used_by_its_service(const struct store_tx *tx, const struct spot 
 	return c != NULL && copy_has_user(c, spot->service->id, spot->slot);
 }
 
-static const struct spot *find_spot_elsewhere(const struct spots *spots)
-{
-	for (size_t i = 1; i < spots->n; i++)
-		if (spots->items[i].node_id != spots->items[0].node_id)
-			return &spots->items[i];
-	return NULL;
-}
-
 /* Whether the member's other replicas get new tasks, which belong on the same node as its first. */
 static bool has_tied_replicas(const struct store_tx *tx, const struct companions *c,
 			      const struct companion *member)
@@ -306,11 +308,17 @@ static void reunite_companions(struct reunion *r, const Pb__Service *s)
 		if (has_tied_replicas(r->tx, &c, &c.members[i]))
 			for (uint32_t slot = 2; slot <= member->spec->replicas; slot++)
 				add_data(r->tx, member, slot, &spots);
-		add_running_anchor(r->tx, member, &spots);
 	}
-	const struct spot *target =
-		find_spot_elsewhere(&spots) != NULL ? find_target(r->tx, &c, &spots) : NULL;
+	const size_t n_data = spots.n;
 
+	for (size_t i = 0; i < c.n; i++)
+		add_running_task(r->tx, c.members[i].service, &spots);
+	const struct spot *target = find_target(r->tx, &c, &spots);
+
+	if (target == NULL) { /* then the data alone decides, and those tasks follow it */
+		spots.n = n_data;
+		target = find_target(r->tx, &c, &spots);
+	}
 	if (target == NULL)
 		return;
 	/* Data in use goes first. It takes along all that its service mounts, unless that is busy. */
