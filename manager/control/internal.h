@@ -450,6 +450,8 @@ uint64_t ctl_new_revision(struct control *c, struct store_tx *tx, uint64_t servi
 int ctl_check_attachable(const struct store_tx *tx, const Pb__ServiceSpec *s,
 			 struct sw_error *err) SW_MUST_CHECK;
 bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const *b, size_t n_b);
+/** Whether the specs differ at most in placement and pull policy, which a container does not notice. */
+bool ctl_same_containers(const Pb__TaskSpec *a, const Pb__TaskSpec *b);
 
 /**
  * Each of these functions builds the transaction for one RPC method (see methods.c), and is named

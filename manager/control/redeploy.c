@@ -206,14 +206,14 @@ static bool has_recreated_anchor(const struct store_tx *tx, const Pb__Service *s
 	return false;
 }
 
-/* Whether the deploy changes nothing about the service's tasks, except for `force_update`. */
+/* Whether the deploy changes nothing about the service's containers, except for `force_update`. */
 static bool has_same_settings(const struct deployment *d, const Pb__Service *s)
 {
 	const Pb__ServiceSpec *old = stored_version_of(d->tx, s)->spec;
 	sw_automsg Pb__TaskSpec *task = msg_clone_of(Pb__TaskSpec, s->spec->task);
 
 	task->force_update = old->task->force_update;
-	return msg_equal(&task->base, &old->task->base) &&
+	return ctl_same_containers(task, old->task) &&
 	       ctl_same_ports(old->ports, old->n_ports, s->spec->ports, s->spec->n_ports);
 }
 

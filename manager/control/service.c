@@ -184,22 +184,22 @@ static Pb__TaskSpec *copy_without_placement(const Pb__TaskSpec *t)
 	return copy;
 }
 
+bool ctl_same_containers(const Pb__TaskSpec *a, const Pb__TaskSpec *b)
+{
+	sw_automsg Pb__TaskSpec *first = copy_without_placement(a);
+	sw_automsg Pb__TaskSpec *second = copy_without_placement(b);
+
+	return msg_equal(&first->base, &second->base);
+}
+
 static enum rollout required_rollout(const Pb__Revision *r, const Pb__ServiceSpec *spec)
 {
-	Pb__TaskSpec *old_task, *new_task;
-	bool only_placement_differs;
-
 	if (r == NULL || r->task == NULL ||
 	    !ctl_same_ports(r->ports, r->n_ports, spec->ports, spec->n_ports))
 		return ROLLOUT_ALL;
 	if (msg_equal(&r->task->base, &spec->task->base))
 		return ROLLOUT_NONE;
-	old_task = copy_without_placement(r->task);
-	new_task = copy_without_placement(spec->task);
-	only_placement_differs = msg_equal(&old_task->base, &new_task->base);
-	msg_free(&old_task->base);
-	msg_free(&new_task->base);
-	return only_placement_differs ? ROLLOUT_PLACEMENT : ROLLOUT_ALL;
+	return ctl_same_containers(r->task, spec->task) ? ROLLOUT_PLACEMENT : ROLLOUT_ALL;
 }
 
 uint64_t ctl_new_revision(struct control *c, struct store_tx *tx, uint64_t service_id,
