@@ -27,6 +27,8 @@ VOLUME_RETURNS = "an anonymous volume returns with its path"
 SIGNAL_IS_NO_STOP = "a signal does not count as a stop"
 SIDECAR_RETURNS = "a sidecar waits for its anchor after a reboot"
 SCALE_ONLY_SCALES = "swarmctl's scale applies no other edit"
+DATA_STAYS_APART = "a deploy that ties data on several nodes is refused"
+WAS_REFUSED_AS_APART = "x-was-refused-as-apart"  # the runner marks the project with this key if the command has said so
 OWNER_BY_CHANCE = "chance decides who fills an empty volume last"
 CONTESTED = "x-contested-volumes"  # the runner marks every service with this key for what find_contested_volumes has found
 IS_FROM_LAPTOP = "x-is-from-laptop"  # the runner marks every service with this key if swarmctl plays the life
@@ -35,7 +37,7 @@ LOST_PATHS = "x-lost-paths"  # and with this one for the paths that an edit has 
 HAD_IDLE_EDIT = "x-had-idle-edit"  # the runner marks a service with this key after such an edit
 PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT,
                  FOLDER_FOR_USER, SCALE_KEEPS_VOLUMES, VOLUME_RETURNS, SIGNAL_IS_NO_STOP, SIDECAR_RETURNS, SCALE_ONLY_SCALES,
-                 OWNER_BY_CHANCE}  # these end the comparison
+                 OWNER_BY_CHANCE, DATA_STAYS_APART}  # these end the comparison
 
 
 @dataclass
@@ -272,6 +274,8 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
     read_only = {target_of(mount) for mount in mounts if mount.endswith(":ro")}
     shared = {other.split()[2] for other in ours if other.startswith(f"{subject} writers")}
     has_data = bool(shared - read_only) or len(read_only) < len(mounts)
+    if aspect == "status" and key in ours and service.get(WAS_REFUSED_AS_APART):
+        return DATA_STAYS_APART
     if aspect in DATA_ASPECTS and is_folder_for_user(key, dockers, ours, services):
         return FOLDER_FOR_USER
     if finds_more(key, dockers, ours) and f"{subject} events" in dockers:
@@ -297,7 +301,8 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
         if verb == "reboot" and is_sidecar and n_ours > n_dockers and service.get("restart") in ("always", "unless-stopped"):
             return SIDECAR_RETURNS
         is_recreated = all(event in dockers.get(f"{subject} events", "") for event in ("SIG", "start"))
-        if verb == "scale" and service.get(IS_FROM_LAPTOP) and is_recreated and n_ours < n_dockers:
+        is_dependency = verb == "scale" and comes_after(step.split()[-1].partition("=")[0], subject, services)
+        if verb == "scale" and service.get(IS_FROM_LAPTOP) and (is_recreated or is_dependency) and n_ours < n_dockers:
             return SCALE_ONLY_SCALES
         only_starts = set(dockers.get(f"{subject} events", "").split()) == {"start"}
         if verb == "up" and subject in finished and only_starts and not we_start:

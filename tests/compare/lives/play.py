@@ -208,6 +208,7 @@ class Player(Project):
         """Returns whether the verdict on the step is final."""
         common = {facts.IS_FROM_LAPTOP: self.options.laptop, facts.CONTESTED: self.contested}
         services = {name: service | self.marks.get(name, {}) | common for name, service in self.known.items()}
+        services["project"] = {facts.WAS_REFUSED_AS_APART: "can't bring them together" in self.last_output}
         differences = facts.compare(dockers, ours, step, self.result.n_steps, services, self.finished)
         unexcused = [difference for difference in differences if difference.kind not in self.options.excused]
         if unexcused and time.monotonic() < self.deadline:

@@ -215,6 +215,18 @@ class Classifying(unittest.TestCase):
         self.assertFalse(facts.finds_more(key, {key: "old new"}, {key: "old new | new"}))
         self.assertFalse(facts.finds_more(key, {key: "old new | new"}, {key: "new"}))
 
+    def test_a_failure_is_excused_only_if_it_is_about_data_on_several_nodes(self) -> None:
+        for is_apart, kind in ((True, facts.DATA_STAYS_APART), (False, "status after up")):
+            services = {"project": {facts.WAS_REFUSED_AS_APART: is_apart}}
+            found = facts.compare({}, {"project status": "failed"}, "compose up -d", 4, services, set())
+            self.assertEqual([one.kind for one in found], [kind])
+
+    def test_swarmctls_scale_need_not_start_a_dependency(self) -> None:
+        services: model.Services = {"db": {facts.IS_FROM_LAPTOP: True}, "web": {"depends_on": {"db": {}}}}
+        for name, kind in (("web", facts.SCALE_ONLY_SCALES), ("db", "events after scale")):
+            found = facts.compare({"db events": "start"}, {}, f"compose scale {name}=2", 4, services, set())
+            self.assertEqual([one.kind for one in found], [kind])
+
     def test_only_losing_an_address_is_a_difference(self) -> None:
         kept = {"web keeps": "its addresses"}
         self.assertEqual(self.kinds({}, kept, "compose restart", {}), [])
