@@ -294,21 +294,48 @@ static bool has_tied_replicas(const struct store_tx *tx, const struct companions
 	return false;
 }
 
+/*
+ * Whether the member writes to a folder of the project for which a node may mount its own directory,
+ * and no record says yet which it is. A moved group would take the folder in, and then be unusable.
+ */
+static bool has_undecided_folder(const struct store_tx *tx, const struct companion *member)
+{
+	const Pb__ContainerSpec *c = member->service->spec->task->container;
+
+	for (size_t i = 0; i < member->ties.n; i++) {
+		const struct tie *tie = &member->ties.items[i];
+
+		if (tie->kind != TIE_DIRECTORY || tie->hold != HOLD_HARD ||
+		    tie->mount_index >= c->n_mounts)
+			continue;
+		const Pb__ProjectMount *folder = c->mounts[tie->mount_index]->project;
+
+		if (folder != NULL && *folder->host_path != 0 &&
+		    find_copy(tx, member->service, /* slot */ 1, tie) == NULL)
+			return true;
+	}
+	return false;
+}
+
 static void reunite_companions(struct reunion *r, const Pb__Service *s)
 {
 	sw_auto(companions) struct companions c =
 		companions_find(r->tx, s, s->spec->task, &(Pb__Task){.slot = 1});
 	sw_auto(spots) struct spots spots = {0};
+	bool is_undecided = false;
 
 	for (size_t i = 0; i < c.n; i++) {
 		const Pb__Service *member = c.members[i].service;
 
 		ordered_map_set(&r->examined, ordered_map_id_key(member->id), r);
+		is_undecided |= has_undecided_folder(r->tx, &c.members[i]);
 		add_data(r->tx, member, /* slot */ 1, &spots);
 		if (has_tied_replicas(r->tx, &c, &c.members[i]))
 			for (uint32_t slot = 2; slot <= member->spec->replicas; slot++)
 				add_data(r->tx, member, slot, &spots);
 	}
+	if (is_undecided)
+		return;
 	const size_t n_data = spots.n;
 
 	for (size_t i = 0; i < c.n; i++)

@@ -47,8 +47,6 @@ check "the laptop's page is served" within 10 output_is laptop page_of web
 
 echo "== the cache also mounts the database's volume"
 write_project ro ro db:/db
-laptop up -d --timeout 1s >/dev/null 2>&1
-check "it waits, with advice" within 20 output_matches 'anonymous volume.*volume move p_db n1' ctl n1 explain p_cache
-check "the advice can be followed" within 20 ctl n1 volume move p_db n1
+check "the deploy brings their data together" output_matches 'Moving .* because service p_' laptop up -d --timeout 60s
 check "the cache has its data" within 20 output_is cached page_of cache
 finish_test
