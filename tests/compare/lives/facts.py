@@ -27,12 +27,17 @@ VOLUME_RETURNS = "an anonymous volume returns with its path"
 SIGNAL_IS_NO_STOP = "a signal does not count as a stop"
 SIDECAR_RETURNS = "a sidecar waits for its anchor after a reboot"
 SCALE_ONLY_SCALES = "swarmctl's scale applies no other edit"
+DATA_STAYS_APART = "a deploy that ties data on several nodes is refused"
+WAS_REFUSED_AS_APART = "x-was-refused-as-apart"  # the runner marks the project with this key if the command has said so
+OWNER_BY_CHANCE = "chance decides who fills an empty volume last"
+CONTESTED = "x-contested-volumes"  # the runner marks every service with this key for what find_contested_volumes has found
 IS_FROM_LAPTOP = "x-is-from-laptop"  # the runner marks every service with this key if swarmctl plays the life
 WAS_SIGNALED = "x-was-signaled"  # the runner marks a service with this key while a program runs that has got `kill -s`
 LOST_PATHS = "x-lost-paths"  # and with this one for the paths that an edit has emptied, or whose replica it has removed
 HAD_IDLE_EDIT = "x-had-idle-edit"  # the runner marks a service with this key after such an edit
 PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT,
-                 FOLDER_FOR_USER, SCALE_KEEPS_VOLUMES, VOLUME_RETURNS, SIGNAL_IS_NO_STOP, SIDECAR_RETURNS, SCALE_ONLY_SCALES}  # these end the comparison
+                 FOLDER_FOR_USER, SCALE_KEEPS_VOLUMES, VOLUME_RETURNS, SIGNAL_IS_NO_STOP, SIDECAR_RETURNS, SCALE_ONLY_SCALES,
+                 OWNER_BY_CHANCE, DATA_STAYS_APART}  # these end the comparison
 
 
 @dataclass
@@ -202,8 +207,48 @@ def is_folder_for_user(key: str, dockers: Facts, ours: Facts, services: Services
     return is_users and set(dockers.get(finds, "").split()) <= set(ours.get(finds, "").split())
 
 
+def named_volumes_of(name: str, services: Services) -> dict[str, str]:
+    """Maps each path to the named volume that the service has there."""
+    anchors = services.get(name, {}).get("volumes_from", [])
+    volumes = {path: volume for anchor in anchors for path, volume in named_volumes_of(anchor, services).items()}
+    for mount in services.get(name, {}).get("volumes", []):
+        volumes[target_of(mount)] = mount.split(":")[0]
+    return {path: volume for path, volume in volumes.items() if volume.isalpha()}
+
+
+def comes_after(name: str, other: str, services: Services) -> bool:
+    return any(earlier == other or comes_after(earlier, other, services) for earlier in dependencies_of(services.get(name, {})))
+
+
+def find_contested_volumes(step: str, step_number: int, dockers: Facts, services: Services) -> set[str]:
+    """Returns the empty volumes that the step mounts at several paths, in an order that no dependency decides."""
+    if verb_of(step) not in ("up", "start", "scale"):
+        return set()
+    mounts = [(name, path, volume) for name in services if "start" in dockers.get(f"{name} events", "")
+              for path, volume in named_volumes_of(name, services).items()]
+    # The image's /db is not empty, so it has the last word in any order.
+    settled = {volume for name, path, volume in mounts
+               if path == "/db" or lacks_earlier_write(dockers.get(f"{name} finds {path}", ""), "", step_number)}
+    return {volume for name, path, volume in mounts for other, other_path, other_volume in mounts
+            if volume == other_volume and path != other_path and
+            not comes_after(name, other, services) and not comes_after(other, name, services)} - settled
+
+
+def is_owner_by_chance(key: str, dockers: Facts, ours: Facts, step_number: int, services: Services) -> bool:
+    """The owner and mode of a contested volume decide who can write to it in this step. No earlier write may be missing."""
+    if aspect_of(key) not in DATA_ASPECTS:
+        return False
+    subject, _, path = key.split()
+    finds = f"{subject} finds {path}"
+    is_contested = named_volumes_of(subject, services).get(path) in services.get(subject, {}).get(CONTESTED, ())
+    return is_contested and not lacks_earlier_write(dockers.get(finds, ""), ours.get(finds, ""), step_number)
+
+
 def finds_more(key: str, dockers: Facts, ours: Facts) -> bool:
-    return aspect_of(key) == "finds" and set(dockers.get(key, "").split()) < set(ours.get(key, "").split())
+    """Whether each replica in Docker has a match here with all of its files, and no replica here is without such a match."""
+    theirs, own = ([set(files.split()) - {ABSENT} for files in facts.get(key, "").split("|")] for facts in (dockers, ours))
+    return (aspect_of(key) == "finds" and all(any(some <= more for more in own) for some in theirs) and
+            all(any(some <= more for some in theirs) for more in own))
 
 
 def mark_services(marks: Services, step: str, before: Facts, after: Facts) -> None:
@@ -229,6 +274,8 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
     read_only = {target_of(mount) for mount in mounts if mount.endswith(":ro")}
     shared = {other.split()[2] for other in ours if other.startswith(f"{subject} writers")}
     has_data = bool(shared - read_only) or len(read_only) < len(mounts)
+    if aspect == "status" and key in ours and service.get(WAS_REFUSED_AS_APART):
+        return DATA_STAYS_APART
     if aspect in DATA_ASPECTS and is_folder_for_user(key, dockers, ours, services):
         return FOLDER_FOR_USER
     if finds_more(key, dockers, ours) and f"{subject} events" in dockers:
@@ -254,7 +301,8 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
         if verb == "reboot" and is_sidecar and n_ours > n_dockers and service.get("restart") in ("always", "unless-stopped"):
             return SIDECAR_RETURNS
         is_recreated = all(event in dockers.get(f"{subject} events", "") for event in ("SIG", "start"))
-        if verb == "scale" and service.get(IS_FROM_LAPTOP) and is_recreated and n_ours < n_dockers:
+        is_dependency = verb == "scale" and comes_after(step.split()[-1].partition("=")[0], subject, services)
+        if verb == "scale" and service.get(IS_FROM_LAPTOP) and (is_recreated or is_dependency) and n_ours < n_dockers:
             return SCALE_ONLY_SCALES
         only_starts = set(dockers.get(f"{subject} events", "").split()) == {"start"}
         if verb == "up" and subject in finished and only_starts and not we_start:
@@ -286,5 +334,6 @@ def compare(dockers: Facts, ours: Facts, step: str, step_number: int, services: 
                     lacks_earlier_write(dockers.get(key, ""), ours.get(key, ""), step_number)]
             keys = explaining + lost
             break
-    return [Difference(kind_of(key, dockers, ours, step, services, finished), key, dockers.get(key, ABSENT), ours.get(key, ABSENT))
-            for key in keys]
+    kinds = {key: OWNER_BY_CHANCE if is_owner_by_chance(key, dockers, ours, step_number, services) else
+             kind_of(key, dockers, ours, step, services, finished) for key in keys}
+    return [Difference(kind, key, dockers.get(key, ABSENT), ours.get(key, ABSENT)) for key, kind in kinds.items()]
