@@ -180,6 +180,7 @@ struct candidates {
 static void add_candidates(struct candidates *c, const Pb__BackupSnapshot *s, size_t index)
 {
 	sw_grow(c->items, c->cap, c->n + s->n_members + 1);
+	SW_ASSERT(c->items != NULL);
 	for (size_t i = 0; i < s->n_members; i++)
 		c->items[c->n++] = (struct candidate){index, s->time_ms, s->members[i],
 						      snapshot_series_of(s, s->members[i])};

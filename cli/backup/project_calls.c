@@ -48,7 +48,7 @@ int project_list_backups(struct client *client, const struct reporter *out, cons
 		if (point != NULL)
 			add_targets(point->absent, point->n_absent, &others);
 	}
-	for (size_t i = 0; i < sw_strv_len(others); i++) {
+	for (size_t i = 0; others != NULL && others[i] != NULL; i++) {
 		sw_automsg Pb__StackBackupsReply *more = NULL;
 		struct sw_error why;
 

@@ -350,7 +350,7 @@ static void describe_project(const struct store_tx *tx, const char *stack, char 
 			     Pb__StackBackupsReply *reply)
 {
 	reply->release = project_release_of(project_find_deployed(tx, stack));
-	for (size_t i = 0; i < sw_strv_len(names); i++) {
+	for (size_t i = 0; names != NULL && names[i] != NULL; i++) {
 		const Pb__VolumeGroup *g = copies_find_group(tx, names[i]);
 		sw_automsg Pb__BackupPolicy *own =
 			g != NULL ? project_find_own_backup(tx, g, stack) : NULL;

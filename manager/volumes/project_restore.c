@@ -1,5 +1,6 @@
 #include "manager/volumes/project_restore.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
@@ -214,7 +215,7 @@ static int check_owners(const struct restore *x, const Pb__GroupMember *m, struc
 
 static void doubt_data_that_stays(const struct restore *x, char *const *names)
 {
-	for (size_t i = 0; i < sw_strv_len(names); i++) {
+	for (size_t i = 0; names != NULL && names[i] != NULL; i++) {
 		const Pb__VolumeGroup *g = copies_find_group(x->tx, names[i]);
 		sw_autofree char *name = display_name_of(x->tx, names[i]);
 
@@ -315,7 +316,10 @@ static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_er
 
 	for (size_t i = 0; rc == 0 && i < g->n_members; i++)
 		rc = check_owners(x, g->members[i], err);
-	if (rc != 0 || (rc = find_runner(x->tx, snapshot, &runner, err)) != 0)
+	if (rc != 0)
+		return rc;
+	SW_ASSERT(snapshot != NULL);
+	if ((rc = find_runner(x->tx, snapshot, &runner, err)) != 0)
 		return rc;
 	if (g->members[0]->origin == PB__ORIGIN__ORIGIN_NONE)
 		msg_set_str(&g->arch, "");
