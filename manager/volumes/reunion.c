@@ -295,23 +295,26 @@ static bool has_tied_replicas(const struct store_tx *tx, const struct companions
 }
 
 /*
- * Whether the member writes to a folder of the project for which a node may mount its own directory,
- * and no record says yet which it is. A moved group would take the folder in, and then be unusable.
+ * Whether the member shares a folder with the project's files, and no task has written to it yet. A node
+ * that has those files itself mounts its own, so a group that took the folder in would be unusable there.
  */
-static bool has_undecided_folder(const struct store_tx *tx, const struct companion *member)
+static bool has_undecided_folder(const struct store_tx *tx, const struct companions *c,
+				 const struct companion *member)
 {
-	const Pb__ContainerSpec *c = member->service->spec->task->container;
+	const Pb__ContainerSpec *container = member->service->spec->task->container;
 
 	for (size_t i = 0; i < member->ties.n; i++) {
 		const struct tie *tie = &member->ties.items[i];
+		bool is_shared = tie == c->replica_link || companions_share(c, member, tie);
 
-		if (tie->kind != TIE_DIRECTORY || tie->hold != HOLD_HARD ||
-		    tie->mount_index >= c->n_mounts)
+		if (!is_shared || tie->hold != HOLD_HARD ||
+		    tie->mount_index >= container->n_mounts || tie->kind != TIE_DIRECTORY)
 			continue;
-		const Pb__ProjectMount *folder = c->mounts[tie->mount_index]->project;
+		const Pb__ProjectMount *folder = container->mounts[tie->mount_index]->project;
+		bool may_be_on_node =
+			folder != NULL && *folder->tree != 0 && *folder->host_path != 0;
 
-		if (folder != NULL && *folder->host_path != 0 &&
-		    find_copy(tx, member->service, /* slot */ 1, tie) == NULL)
+		if (may_be_on_node && find_copy(tx, member->service, /* slot */ 1, tie) == NULL)
 			return true;
 	}
 	return false;
@@ -328,7 +331,7 @@ static void reunite_companions(struct reunion *r, const Pb__Service *s)
 		const Pb__Service *member = c.members[i].service;
 
 		ordered_map_set(&r->examined, ordered_map_id_key(member->id), r);
-		is_undecided |= has_undecided_folder(r->tx, &c.members[i]);
+		is_undecided |= has_undecided_folder(r->tx, &c, &c.members[i]);
 		add_data(r->tx, member, /* slot */ 1, &spots);
 		if (has_tied_replicas(r->tx, &c, &c.members[i]))
 			for (uint32_t slot = 2; slot <= member->spec->replicas; slot++)
