@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/orch/orch.h"
 #include "manager/store/completion.h"
 #include "manager/store/features.h"
 #include "manager/store/task_requests.h"
@@ -331,6 +332,16 @@ static Pb__PlanReason reason_for(const struct deployment *d, const Pb__Service *
 			       : PB__PLAN_REASON__PLAN_REASON_SETTINGS;
 }
 
+/* Two tasks that run at once can't have the same files. A service that has failed has no visitors. */
+static bool overlaps(const struct deployment *d, const Pb__Service *s)
+{
+	bool has_failed =
+		deployment_get_note(d, s->id).renewal == PB__PLAN_REASON__PLAN_REASON_GAVE_UP;
+
+	return spec_asks_to_start_first(s->spec) ||
+	       (!has_failed && orch_starts_first_for_visitors(d->store, s));
+}
+
 /* Returns whether this call has given the service new tasks. `s` may be NULL. */
 static bool meet_fate(struct deployment *d, const Pb__Service *s)
 {
@@ -346,8 +357,7 @@ static bool meet_fate(struct deployment *d, const Pb__Service *s)
 		return !had_new_tasks;
 	}
 	enum fate fate = find_fate(d, s);
-	/* Two tasks that run at once can't have the same files. */
-	bool keeps_files = fate == FATE_RESTART && !spec_asks_to_start_first(s->spec);
+	bool keeps_files = fate == FATE_RESTART && !overlaps(d, s);
 
 	if (fate == FATE_LEAVE)
 		return false;

@@ -87,3 +87,6 @@ void orch_reset(struct orch *o);
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_changes);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */
 int64_t orch_next_due_ms(const struct orch *o);
+
+/** Whether an update starts the service's new tasks first by default, to keep its route or port answering. */
+bool orch_starts_first_for_visitors(const struct store *store, const Pb__Service *s);

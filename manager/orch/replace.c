@@ -26,14 +26,13 @@ bool replacement_guards_against_hooks(const Pb__Service *s)
 }
 
 /* Whether two tasks of one slot would compete for nothing that the managers know of. */
-static bool can_overlap(const struct service_view *v)
+static bool can_overlap(const struct store *store, const Pb__Service *s)
 {
-	sw_autofree char *anonymous = tie_name_for_anonymous_volumes(v->service->id);
+	sw_autofree char *anonymous = tie_name_for_anonymous_volumes(s->id);
 
-	return !spec_tasks_compete(v->service->spec) &&
-	       !service_keeps_anonymous_volume(v->service) &&
-	       spec_writable_mount(v->service->spec) == NULL &&
-	       store_next_volume_copy(v->orch->store, anonymous, &(struct store_iter){0}) == NULL;
+	return !spec_tasks_compete(s->spec) && !service_keeps_anonymous_volume(s) &&
+	       spec_writable_mount(s->spec) == NULL &&
+	       store_next_volume_copy(store, anonymous, &(struct store_iter){0}) == NULL;
 }
 
 static bool has_route(const struct service_view *v)
@@ -41,20 +40,27 @@ static bool has_route(const struct service_view *v)
 	return store_http_site(v->orch->store, v->service->id) != NULL;
 }
 
+bool orch_starts_first_for_visitors(const struct store *store, const Pb__Service *s)
+{
+	/* Any other service may be a queue's only worker, which must not run twice. */
+	bool has_visitors = s->spec->n_ports > 0 || store_http_site(store, s->id) != NULL;
+
+	return spec_updates_safely(s->spec) && has_visitors && can_overlap(store, s);
+}
+
 static bool service_starts_first(const struct service_view *v)
 {
 	const Pb__ServiceSpec *spec = v->service->spec;
-	/* Any other service may be a queue's only worker, which must not run twice. */
-	bool has_visitors = spec->n_ports > 0 || has_route(v);
+	const struct store *store = v->orch->store;
 
 	if (effective_update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST)
 		return true;
 	/* In Docker's stacks, a rollback without settings of its own stops first. */
 	if (spec_asks_to_start_first(spec) && spec->rollback == NULL)
 		return spec_follows_compose(spec);
-	return (replacement_guards_against_hooks(v->service) ||
-		(spec_updates_safely(spec) && has_visitors)) &&
-	       can_overlap(v);
+	if (replacement_guards_against_hooks(v->service))
+		return can_overlap(store, v->service);
+	return orch_starts_first_for_visitors(store, v->service);
 }
 
 /* Whether the slot's next task takes over the files of one that has yet to end. */
