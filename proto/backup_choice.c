@@ -110,7 +110,9 @@ static Pb__BackupItem describe_member(const Pb__BackupSnapshot *s, const char *m
 	return item != NULL ? *item : bare;
 }
 
-static bool is_chosen(const struct backup_choice *choice, const Pb__BackupItem *item)
+/* Returns the snapshot that has been chosen for the item, or NULL. */
+static const Pb__BackupSnapshot *find_source(const struct backup_choice *choice,
+					     const Pb__BackupItem *item)
 {
 	for (size_t i = 0; i < choice->n_sources; i++) {
 		const Pb__RestoreSource *source = choice->sources[i];
@@ -120,10 +122,10 @@ static bool is_chosen(const struct backup_choice *choice, const Pb__BackupItem *
 				describe_member(source->snapshot, source->members[k]);
 
 			if (backup_items_match(&chosen, item))
-				return true;
+				return source->snapshot;
 		}
 	}
-	return false;
+	return NULL;
 }
 
 static bool is_listed(Pb__BackupItem *const *items, size_t n, const Pb__BackupItem *item)
@@ -155,13 +157,28 @@ static void take_from(struct chooser *c, const Pb__BackupSnapshot *s)
 	for (size_t i = 0; i < s->n_members; i++) {
 		const Pb__BackupItem item = describe_member(s, s->members[i]);
 
-		if (is_wanted(c, s, &item) && !is_chosen(c->choice, &item))
+		if (is_wanted(c, s, &item) && find_source(c->choice, &item) == NULL)
 			msg_add_str(&source->members, &source->n_members, s->members[i]);
 	}
 	if (source->n_members == 0)
 		return;
 	source->snapshot = msg_clone_of(Pb__BackupSnapshot, s);
 	msg_add(&c->choice->sources, &c->choice->n_sources, take_ptr(&source));
+}
+
+/* Data that has since got a target of its own is also in the project's backups from before that. */
+static void note_if_outdated(struct chooser *c, const Pb__BackupItem *absent)
+{
+	const Pb__BackupSnapshot *source = find_source(c->choice, absent);
+
+	if (source == NULL || *absent->target == 0 || sw_streq(source->target, absent->target))
+		return;
+	sw_autofree char *name = backup_item_display_name(absent);
+	sw_autofree char *text = sw_asprintf(
+		"%s comes from the older snapshot %.8s, because no backup of it was found in %s",
+		name, source->id, absent->target);
+
+	c->choice->outdated = sw_strv_add(c->choice->outdated, text);
 }
 
 static void take_other_data(struct chooser *c)
@@ -179,19 +196,56 @@ static void take_other_data(struct chooser *c)
 	for (size_t i = 0; grade_of(c, main) != GRADE_ANY && i < main->point->n_absent; i++) {
 		sw_autofree char *name = backup_item_display_name(main->point->absent[i]);
 
-		if (!is_chosen(c->choice, main->point->absent[i]))
+		if (find_source(c->choice, main->point->absent[i]) == NULL)
 			c->choice->missing = sw_strv_add(c->choice->missing, name);
+		note_if_outdated(c, main->point->absent[i]);
 	}
 }
 
 /* ---- data that has started empty ---- */
 
+/* A renamed volume is known by the path at which its service mounts it. */
 static uint64_t series_in(const Pb__BackupSnapshot *s, const Pb__BackupItem *item)
 {
 	for (size_t i = 0; i < s->n_items; i++)
 		if (backup_items_match(s->items[i], item))
 			return s->items[i]->series;
+	for (size_t i = 0; i < s->n_items; i++)
+		if (backup_items_share_a_place(s->items[i], item))
+			return s->items[i]->series;
 	return 0;
+}
+
+static bool begins_a_series(const Pb__StackBackupsReply *list, size_t index,
+			    const Pb__BackupItem *item)
+{
+	bool had_another = false;
+
+	for (size_t i = index; i-- > 0;) {
+		const Pb__BackupSnapshot *s = list->snapshots[i];
+		bool is_ancestor =
+			backup_origin_descends_from(list->snapshots[index]->host, s->host);
+		uint64_t series = is_ancestor ? series_in(s, item) : 0;
+
+		if (series == item->series)
+			return false;
+		had_another |= series != 0;
+	}
+	return had_another;
+}
+
+char **backup_list_fresh_starts(const Pb__StackBackupsReply *list, size_t index)
+{
+	const Pb__BackupSnapshot *s = list->snapshots[index];
+	char **names = NULL;
+
+	for (size_t i = 0; i < s->n_items; i++) {
+		sw_autofree char *name = backup_item_display_name(s->items[i]);
+
+		if (s->items[i]->series != 0 && begins_a_series(list, index, s->items[i]))
+			names = sw_strv_add(names, name);
+	}
+	return names;
 }
 
 /* A series that was there before the other one has been brought back by a restore, on purpose. */
@@ -248,6 +302,7 @@ void backup_choice_fini(struct backup_choice *c)
 		msg_free(&c->sources[i]->base);
 	free(c->sources);
 	sw_strv_free(c->missing);
+	sw_strv_free(c->outdated);
 	free(c->emptied);
 }
 

@@ -61,14 +61,19 @@ bool snapshot_concerns_project(const Pb__BackupSnapshot *s, const char *project,
 	return false;
 }
 
+bool backup_items_share_a_place(const Pb__BackupItem *a, const Pb__BackupItem *b)
+{
+	return *a->service != 0 && sw_streq(a->service, b->service) && a->slot == b->slot &&
+	       sw_streq(a->path, b->path);
+}
+
 bool backup_items_match(const Pb__BackupItem *a, const Pb__BackupItem *b)
 {
 	if (sw_streq(a->name, b->name))
 		return true;
 	if (!volume_name_is_anonymous(a->name) || !volume_name_is_anonymous(b->name))
 		return false;
-	return *a->service != 0 && sw_streq(a->service, b->service) && a->slot == b->slot &&
-	       sw_streq(a->path, b->path);
+	return backup_items_share_a_place(a, b);
 }
 
 char *backup_item_display_name(const Pb__BackupItem *item)

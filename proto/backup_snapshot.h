@@ -21,5 +21,7 @@ bool snapshot_concerns_project(const Pb__BackupSnapshot *s, const char *project,
 
 /** Whether both are the same data. An anonymous volume's name changes with its service's ID. */
 bool backup_items_match(const Pb__BackupItem *a, const Pb__BackupItem *b);
+/** Whether the same task of a service mounts both at the same path. */
+bool backup_items_share_a_place(const Pb__BackupItem *a, const Pb__BackupItem *b);
 /** Returns its name, or else a phrase such as "/data of shop_db". The caller frees the result. */
 char *backup_item_display_name(const Pb__BackupItem *item);

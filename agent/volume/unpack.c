@@ -6,6 +6,7 @@
 #include "base/dir.h"
 #include "base/fs.h"
 #include "base/id.h"
+#include "base/log.h"
 #include "base/str.h"
 #include "proto/volume_name.h"
 
@@ -142,6 +143,40 @@ static int check_room_to_unpack(const struct job *job, const char *dir, const st
 				   : "; restic 0.15 or later needs none for a sparse file's holes");
 }
 
+static char *list_index_files(const struct restic *r)
+{
+	struct sw_error ignored; /* the restore itself says why the repository can't be read */
+	char *names = NULL;
+
+	(void)!restic_run(r, RESTIC_ARGS("list", "index", "--quiet", "--no-lock"),
+			  RESTIC_CONTACT_MS, &names, &ignored);
+	return names ?: sw_strdup("");
+}
+
+/*
+ * A restore takes no lock, so that it needs no right to write and never holds up a backup. A prune
+ * may therefore move what it is about to read, which shows in the repository's index files.
+ */
+static int restore_despite_prunes(const struct restic *r, char *const *args, struct sw_error *err)
+{
+	enum { ATTEMPTS_MAX = 3 };
+	sw_autofree char *index = list_index_files(r);
+
+	for (int attempt = 1;; attempt++) {
+		int rc = restic_run(r, args, WORK_TIMEOUT_MS, NULL, err);
+
+		if (rc != SW_ECORRUPT || attempt == ATTEMPTS_MAX)
+			return rc;
+		sw_autofree char *earlier = take_ptr(&index);
+
+		index = list_index_files(r);
+		if (sw_streq(index, earlier))
+			return rc;
+		sw_warn("the repository has changed during a restore, which begins again",
+			SW_ERR(err));
+	}
+}
+
 /* `args` lack only the snapshot. The snapshot's size says nothing about a part of it. */
 static int restore_into(struct job *job, const struct restic *r, const char *dir, char ***args,
 			bool is_whole, bool *ret_is_as_stored, struct sw_error *err)
@@ -168,7 +203,7 @@ static int restore_into(struct job *job, const struct restic *r, const char *dir
 	restic_add_arg(args, "%s", job->duty->group->operation->snapshot);
 	watched.output_dir = dir;
 	watched.n_bytes = &job->n_bytes;
-	if ((rc = restic_run(&watched, *args, WORK_TIMEOUT_MS, NULL, err)) != 0)
+	if ((rc = restore_despite_prunes(&watched, *args, err)) != 0)
 		(void)!sw_remove_tree(dir, NULL); /* the managers need room to record the failure */
 	return rc;
 }

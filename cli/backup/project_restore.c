@@ -6,7 +6,6 @@
 #include "cli/backup/kept_release.h"
 #include "cli/backup/project_calls.h"
 #include "cli/output/progress_line.h"
-#include "proto/backup_choice.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
@@ -57,10 +56,11 @@ static int check_earlier_data(const struct restoring *r, struct sw_error *err)
 	return sw_fail(err, SW_EPRECOND,
 		       "%.150s has started empty, so %s has backups of two sets of data. Add "
 		       "\"--snapshot %.8s\" for the earlier data, as of %s, or \"--snapshot %.8s\" "
-		       "for the new data, as of %s",
+		       "for the new data, as of %s. \"swarmctl stack backups %s\" marks each "
+		       "empty start",
 		       c->emptied, w->stack, c->before_empty->id,
 		       utc_text(c->before_empty->time_ms).text, c->main->id,
-		       utc_text(c->main->time_ms).text);
+		       utc_text(c->main->time_ms).text, w->stack);
 }
 
 static int choose(struct restoring *r, struct sw_error *err)
@@ -126,6 +126,14 @@ static void warn_about_release(const struct restoring *r)
 		r->stack, (unsigned long long)point->generation, commit);
 }
 
+static bool replaces_data(const Pb__StackRestoreReply *plan)
+{
+	for (size_t i = 0; i < plan->n_data; i++)
+		if (plan->data[i]->replaces)
+			return true;
+	return false;
+}
+
 static void warn_about_backup(const struct restoring *r)
 {
 	const struct backup_choice *c = &r->choice;
@@ -133,6 +141,10 @@ static void warn_about_backup(const struct restoring *r)
 	if (c->n_sources > 1 || (c->main->point != NULL && c->main->point->is_apart))
 		reporter_warn(r->out, "the volumes were not backed up at one instant, so they may "
 				      "not match each other");
+	for (size_t i = 0; i < sw_strv_len(c->outdated); i++)
+		reporter_warn(r->out, "%s", c->outdated[i]);
+	if (r->wish->new_name != NULL && replaces_data(r->plan))
+		reporter_warn(r->out, "%s has data of its own, which this replaces", r->stack);
 	if (c->passed_over != NULL)
 		reporter_warn(r->out,
 			      "snapshot %.8s, of %s, is newer, but has only a part of the project",
@@ -190,8 +202,12 @@ static int fetch_release(const struct restoring *r, struct sw_error *err)
 			"nothing was restored, because snapshot %.8s names no release. Leave "
 			"out --release, and deploy the matching files with \"swarmctl up\"",
 			s->id);
-	if (r->wish->is_dry_run)
+	if (r->wish->is_dry_run) {
+		fprintf(r->out->out,
+			"It would also deploy that backup's release, generation %llu.\n",
+			(unsigned long long)s->point->generation);
 		return 0;
+	}
 	if (kept_release_fetch(r->client, r->out, s->target, r->stack, s->point->release, &lacks,
 			       err) != 0)
 		return sw_wrap(err, "nothing was restored");
@@ -315,7 +331,6 @@ static int await_data_in_place(const struct restoring *r, uint64_t group_id, str
 static int follow(struct restoring *r, struct sw_error *err)
 {
 	sw_automsg Pb__VolumeStatusReply *s = NULL;
-	bool has_replaced = false;
 	int rc = await_switch(r, &s, err);
 
 	if (rc != 0 && r->has_deployed)
@@ -328,10 +343,9 @@ static int follow(struct restoring *r, struct sw_error *err)
 		rc = await_data_in_place(r, s->group->operation->joint_ids[i], err);
 	if (rc != 0)
 		return rc;
-	for (size_t i = 0; i < r->started->n_data; i++)
-		has_replaced |= r->started->data[i]->replaces;
 	fprintf(r->out->out, "The data of %s is restored.%s\n", r->stack,
-		has_replaced ? " What it has replaced is kept (swarmctl volume ls)." : "");
+		replaces_data(r->started) ? " What it has replaced is kept (swarmctl volume ls)."
+					  : "");
 	fflush(r->out->out);
 	/* A project that was down has had no services to hold. */
 	return r->wish->brings_release && !r->has_deployed ? deploy_release(r, err) : 0;
@@ -378,7 +392,7 @@ int project_restore(struct client *client, const struct reporter *out,
 	if (rc == 0 && wish->brings_release)
 		rc = fetch_release(&r, err);
 	if (rc == 0 && wish->on_chosen != NULL)
-		rc = wish->on_chosen(wish->arg, r.choice.main, err);
+		wish->on_chosen(wish->arg, &r.choice);
 	if (rc != 0 || wish->is_dry_run || (rc = begin(&r, err)) != 0)
 		return rc;
 	return wish->is_detached ? 0 : follow(&r, err);

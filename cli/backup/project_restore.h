@@ -3,6 +3,7 @@
 
 #include "cli/client/client.h"
 #include "cli/client/reporter.h"
+#include "proto/backup_choice.h"
 
 struct project_wish {
 	const char *stack;
@@ -15,11 +16,8 @@ struct project_wish {
 	bool brings_release;  /* also deploys the release that wrote the data */
 	bool is_dry_run;
 	bool is_detached; /* returns once the restore has begun */
-	/**
-	 * May be NULL. Called before anything changes, with the backup that was chosen. A result
-	 * other than 0 ends the restore.
-	 */
-	int (*on_chosen)(void *arg, const Pb__BackupSnapshot *backup, struct sw_error *err);
+	/** May be NULL. Called before anything changes, with the backups that were chosen. */
+	void (*on_chosen)(void *arg, const struct backup_choice *choice);
 	void *arg;
 };
 

@@ -6,6 +6,7 @@
 #include "cli/backup/project_calls.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/progress_line.h"
+#include "proto/backup_choice.h"
 #include "proto/backup_snapshot.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
@@ -65,6 +66,20 @@ static char *describe_phase(const Pb__VolumeStatusReply *s)
 	}
 }
 
+static int fail_as_overtaken(const struct backing_up *b, const Pb__VolumeStatusReply *s,
+			     struct sw_error *err)
+{
+	bool is_known = s->group != NULL && s->group->n_members > 0;
+	sw_autofree char *name = is_known ? group_display_name(s->group) : sw_strdup("its data");
+
+	return sw_fail(
+		err, SW_EUNKNOWN,
+		"another run for %.200s has begun, so the result of this one is not known. "
+		"\"swarmctl stack backups %s\" shows what was saved, and \"swarmctl status\" "
+		"says what is in the way",
+		name, b->stack);
+}
+
 /* Leaves the group in *s, as it is after the run. */
 static int await_group(struct backing_up *b, uint64_t group_id, uint64_t run,
 		       Pb__VolumeStatusReply **s, struct sw_error *err)
@@ -75,11 +90,7 @@ static int await_group(struct backing_up *b, uint64_t group_id, uint64_t run,
 		const Pb__VolumeGroup *g = (*s)->group;
 
 		if (g == NULL || group_backup(g)->run != run)
-			return sw_fail(
-				err, SW_EUNKNOWN,
-				"another run has begun: \"swarmctl stack backups %s\" shows the "
-				"result",
-				b->stack);
+			return fail_as_overtaken(b, *s, err);
 		if (!g->backup->is_running)
 			break;
 		sw_autofree char *phase = describe_phase(*s);
@@ -220,9 +231,21 @@ static json_t *describe_release(const Pb__ProjectPoint *point)
 	return json_sprintf("%llu", (unsigned long long)point->generation);
 }
 
-static json_t *make_row(const Pb__StackBackupsReply *list, const Pb__BackupSnapshot *s,
-			const char *stack)
+static json_t *describe_content(const Pb__StackBackupsReply *list, size_t index, const char *stack)
 {
+	sw_autostrv char **emptied = backup_list_fresh_starts(list, index);
+	sw_autojson json_t *coverage = describe_coverage(list->snapshots[index], stack);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 17);
+
+	sw_buf_add_str(&text, json_string_value(coverage) ?: "");
+	for (size_t i = 0; i < sw_strv_len(emptied); i++)
+		sw_buf_addf(&text, "%s%s", i == 0 ? "; started empty: " : ", ", emptied[i]);
+	return json_string(sw_buf_str(&text));
+}
+
+static json_t *make_row(const Pb__StackBackupsReply *list, size_t index, const char *stack)
+{
+	const Pb__BackupSnapshot *s = list->snapshots[index];
 	sw_autofree char *id = sw_strndup(s->id, 8);
 	json_t *origin = json_sprintf("%s%s", s->host,
 				      sw_streq(s->host, list->origin) ? " (this cluster)" : "");
@@ -230,7 +253,7 @@ static json_t *make_row(const Pb__StackBackupsReply *list, const Pb__BackupSnaps
 	return json_pack("{ss, ss, ss, ss, so?, so?, so?, so?}", "ID", id, "Time",
 			 utc_text(s->time_ms).text, "Target", s->target, "Kind",
 			 s->is_scheduled ? "scheduled" : "manual", "Origin", origin, "Generation",
-			 describe_release(s->point), "Holds", describe_coverage(s, stack),
+			 describe_release(s->point), "Holds", describe_content(list, index, stack),
 			 "Volumes", list_volumes(s));
 }
 
@@ -248,7 +271,7 @@ int cmd_stack_backups(struct cli *cli, struct sw_error *err)
 		return rc;
 	for (size_t i = 0; i < list->n_snapshots; i++) {
 		has_other_origins |= !sw_streq(list->snapshots[i]->host, list->origin);
-		json_array_append_new(rows, make_row(list, list->snapshots[i], cli->args[0]));
+		json_array_append_new(rows, make_row(list, i, cli->args[0]));
 	}
 	sw_autofree char *format = sw_asprintf(
 		"table {{.ID}}\t{{.Time}}\t{{.Target}}\t{{.Kind}}\t%s{{.Generation}}\t{{.Holds}}",

@@ -132,6 +132,17 @@ static int restore_release(struct comeback *x, const char *project,
 					      project, plan->release, &reply, err);
 }
 
+static void note_outdated_data(void *arg, const struct backup_choice *choice)
+{
+	struct comeback *x = arg;
+
+	for (size_t i = 0; i < sw_strv_len(choice->outdated); i++)
+		return_gaps_add(
+			&x->gaps, sw_asprintf("%s.", choice->outdated[i]),
+			sw_strdup("If that target can be brought back, restore the volume from it "
+				  "with \"swarmctl volume restore\"."));
+}
+
 /* Every doubt is accepted, since nothing is there to replace. What is missing afterward is listed. */
 static int restore_data(struct comeback *x, const char *project, const struct project_return *plan,
 			struct sw_error *err)
@@ -143,6 +154,8 @@ static int restore_data(struct comeback *x, const char *project, const struct pr
 
 	if (!plan->needs_data)
 		return 0;
+	wish.on_chosen = note_outdated_data;
+	wish.arg = x;
 	wish.origin = plan->has_foreign_backups ? plan->origin : NULL;
 	wish.target = plan->stack == NULL ? x->target : NULL;
 	out->says_yes = true;

@@ -181,13 +181,29 @@ static char *find_successor(const struct sending *s, const char *name)
 	return is_mounted(s->stack->spec, successor) ? take_ptr(&successor) : NULL;
 }
 
+/* `stack restore --as` makes a copy of a project, which has its data before any task has run. */
+static bool has_restored_successor(const struct sending *s, char *const *names)
+{
+	for (; *names != NULL; names++) {
+		sw_autofree char *successor = find_successor(s, *names);
+
+		for (size_t i = 0; successor != NULL && i < s->facts->copies.n_items; i++) {
+			const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)s->facts->copies.items[i];
+
+			if (sw_streq(c->name, successor) && c->group_id != 0 && *c->last_user == 0)
+				return true;
+		}
+	}
+	return false;
+}
+
 static void warn(const struct sending *s, const Pb__RiskTerms *terms, bool is_running)
 {
 	sw_autostrv char **names = list_missed_data(s, terms);
 	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(ADVICE_MAX_BYTES);
 	sw_auto(sw_buf) struct sw_buf options = SW_BUF_INIT(ADVICE_MAX_BYTES);
 
-	if (names == NULL)
+	if (names == NULL || has_restored_successor(s, names))
 		return;
 	for (char **name = names; *name != NULL; name++) {
 		sw_autofree char *old = tie_quote(*name);

@@ -262,6 +262,13 @@ bool left_behind_is_hidden(const struct store_tx *tx, const Pb__VolumeCopy *c)
 	       find_mounter(tx, c, /* must_write */ true) == NULL;
 }
 
+static const Pb__GroupMember *find_member(const struct store_tx *tx, const char *name)
+{
+	const Pb__VolumeGroup *g = copies_find_group(tx, name);
+
+	return g != NULL ? group_find_member(g, name) : NULL;
+}
+
 struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	const Pb__DataPlace *was = c->hidden_from;
@@ -283,10 +290,11 @@ struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__V
 	way.reader = find_mounter(tx, c, /* must_write */ false);
 	if (way.reader == NULL && left_behind_find_rival(tx, c, p->name, s->id) == NULL)
 		way.to = sw_strdup(p->name);
-	const Pb__VolumeGroup *g = copies_find_group(tx, p->name);
-	const Pb__GroupMember *m = g != NULL ? group_find_member(g, p->name) : NULL;
+	const Pb__GroupMember *m = find_member(tx, p->name), *hidden = find_member(tx, c->name);
 
 	way.has_other_copy = m != NULL && *m->copy_from != 0 && m->copy_ms >= was->left_ms;
+	way.has_restored_copy = m != NULL && hidden != NULL && !way.has_other_copy &&
+				member_series(m) == member_series(hidden);
 	return way;
 }
 

@@ -45,7 +45,8 @@ struct way_back {
 	const Pb__Service *service; /* NULL if it has been removed */
 	uint32_t slot;
 	char *to; /* NULL if the service has nothing at that path that could take a copy */
-	bool has_other_copy; /* other data has been carried to `to` since this was hidden */
+	bool has_other_copy;    /* other data has been carried to `to` since this was hidden */
+	bool has_restored_copy; /* a backup of this data has been restored to `to` */
 	const Pb__Service
 		*reader; /* if not NULL, that is because this service still mounts the data */
 };

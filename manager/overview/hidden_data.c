@@ -14,11 +14,15 @@ static void add_carry(Pb__Problem *problem, const struct way_back *way, const Pb
 	sw_autofree char *carry = tie_command("carry", c->name),
 			 *forget = tie_command("forget", c->name);
 
-	if (way->has_other_copy) {
+	if (way->has_other_copy)
 		problem_add_detail(
 			problem,
 			"Other data has since been carried to \"%s\". To replace that too, run: %s",
 			to, carry);
+	if (way->has_restored_copy)
+		problem_add_detail(problem, "A backup of them has since been restored to \"%s\".",
+				   to);
+	if (way->has_other_copy || way->has_restored_copy) {
 		problem_add_detail(problem,
 				   "The command below dismisses this, and deletes no files.");
 		problem->command = take_ptr(&forget);

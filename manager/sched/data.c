@@ -376,7 +376,17 @@ static void suggest_promotion(const struct home_node *h, struct sw_buf *b)
 				    ? "its standby"
 				    : "an older copy on another node",
 			    promote);
-	if (group_backup(g)->instant_ms != 0)
+	const Pb__GroupBackup *backup = group_backup(g);
+	bool has_other_data = backup->joint != NULL && backup->joint->n_group_ids > 1;
+
+	/* The project's other volumes would not match this one, if it went back alone. */
+	if (backup->instant_ms != 0 && has_other_data)
+		sw_buf_addf(
+			b,
+			"To take the whole project back to its last backup, run: swarmctl stack "
+			"restore %s. To restore only this, run: %s. ",
+			backup->project, restore);
+	else if (backup->instant_ms != 0)
 		sw_buf_addf(b, "To go on from a backup, run: %s. ", restore);
 }
 

@@ -163,6 +163,16 @@ static void record_destination(struct store_tx *tx, const struct carry *carry)
 		    &(Pb__VolumeUser){.service_id = carry->service_id, .slot = carry->slot});
 }
 
+/* The next backups go on from those of the original, and don't count as an empty start. */
+static void continue_series(const struct store_tx *tx, Pb__GroupMember *m, const char *from)
+{
+	const Pb__VolumeGroup *g = copies_find_group(tx, from);
+	const Pb__GroupMember *original = g != NULL ? group_find_member(g, from) : NULL;
+
+	if (original != NULL)
+		m->series = member_series(original);
+}
+
 int carry_begin(struct store_tx *tx, const struct carry *carry, uint64_t *ret_group_id,
 		struct sw_error *err)
 {
@@ -187,6 +197,7 @@ int carry_begin(struct store_tx *tx, const struct carry *carry, uint64_t *ret_gr
 	m->epoch++;
 	m->is_established = false;
 	m->copy_ms = store_tx_now(tx);
+	continue_series(tx, m, from->name);
 	msg_set_str(&m->host_path, carry->own_path);
 	msg_set_str(&m->copy_from, from->name);
 	row_add_event(tx, g, "carry", "%s gets the files of %s", new_name, old_name);

@@ -38,6 +38,12 @@ int volumes_check_is_steady(const struct store *s, const Pb__VolumeGroup *g, str
 
 	if (g->state == PB__GROUP_STATE__GROUP_STEADY)
 		return 0;
+	if (group_is_restoring(g) && *g->operation->project != 0)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"%s is being restored with its project: wait, or run \"swarmctl stack "
+			"restore --cancel %s\"",
+			name, g->operation->project);
 	return sw_fail(err, SW_EPRECOND,
 		       "%s is being %s to %s: wait, or run \"swarmctl volume move --cancel %s\"",
 		       name, group_is_restoring(g) ? "restored" : "moved",

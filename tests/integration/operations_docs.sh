@@ -11,8 +11,9 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 	for page in "$repo_dir"/docs/operate/*.md; do
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
 		# Likewise, troubleshooting.sh runs those that look at the past, adopt*.sh those that need Docker,
-		# risks.sh those about risks, and lost_cluster.sh those that bring back a cluster.
-		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs|moving|risks|lost-cluster).md$ ]] ||
+		# risks.sh those about risks, project_backups.sh and kept_cluster.sh those that back up a project and a cluster,
+		# and lost_cluster.sh those that bring back a cluster.
+		[[ $page =~ /(firewall|volumes|troubleshooting|history|logs|moving|risks|project-backups|kept-cluster|lost-cluster).md$ ]] ||
 			sed -nE '/^## Back up volumes/,$d; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }

@@ -38,6 +38,20 @@ has_scheduled() { [ "$(count_scheduled)" -ge "$1" ]; }
 neighbor_task() { laptop service ps -q blog; }
 plain_restic() { restic -r "$work_dir/vault" --password-file "$work_dir/password" --no-cache "$@"; }
 
+# While the file "prune" exists, the next restore finds the repository rewritten, as after a prune by another manager.
+mkdir "$work_dir/bin"
+cat >"$work_dir/bin/restic" <<SCRIPT
+#!/bin/sh
+if [ "\$1 \$2" = "restore --quiet" ] && rm "$work_dir/prune" 2>/dev/null; then
+	$(command -v restic) rebuild-index --quiet --read-all-packs
+	echo "The specified key does not exist." >&2
+	exit 1
+fi
+exec $(command -v restic) "\$@"
+SCRIPT
+chmod +x "$work_dir/bin/restic"
+export SWARM_AGENT_ENV="PATH=$work_dir/bin:$PATH"
+
 mount -t tmpfs -o size=40m vault "$work_dir/vault"
 trap 'umount -l "$work_dir/vault"; clean_up' EXIT
 start_lab 2 1
@@ -60,7 +74,9 @@ check "the volume commands see the backup" output_matches "$first" laptop volume
 check "so does plain restic" output_is first plain_restic dump "$first" "/var/lib/swarm-lab/$LAB/n1/volumes/.mirrors/pictures/_data/note"
 check "it writes again" write_all shop second
 check "a dry run names the data" output_matches "/data of shop_queue on n" laptop stack restore --dry-run
-check "and changes nothing" output_is second read_all shop
+check "a time chooses the last backup up to it" output_matches "$first" laptop stack restore --dry-run --at "$(date -d tomorrow '+%F %H:%M')"
+check "there is none from long ago" output_matches "no .*backup" not laptop stack restore --at "2001-01-02 14:00"
+check "none of this changes anything" output_is second read_all shop
 check "the restore is begun" laptop stack restore -d
 check "its repetition follows it" output_matches "being restored already" laptop stack restore
 check "all data is back" output_is first read_all shop
@@ -78,8 +94,10 @@ check "no task has stopped" output_is "$tasks" laptop stack ps -q shop
 check "the data is as it was" output_is third read_all shop
 
 echo "== a copy"
+touch "$work_dir/prune"
 check "it names what the copy must override" output_matches "give the volume pictures the name staging_pictures" laptop stack restore --as staging
-check "the copy is deployed" env MEDIA=staging_pictures "$lab_script" laptop up -d -p staging
+check "a prune has got in its way, and cost only time" test ! -e "$work_dir/prune"
+check "the copy is deployed, and not taken for a rename" output_lacks "same project" env MEDIA=staging_pictures "$lab_script" laptop up -d -p staging
 check "it has the data, even in its anonymous volume" output_is first read_all staging
 check "the original is untouched" output_is third read_all shop
 check "the copy has backups of its own" laptop stack backup staging
@@ -91,6 +109,7 @@ export DB=renamed
 check "the project gets it" laptop up -d --yes
 check "the data goes to where it is used now" output_matches "shop_data as shop_renamed.*another release of shop wrote" eval "laptop stack restore 2>&1 | xargs -0 | tr '\n' ' '"
 check "all data is back" output_is first read_all shop
+check "status does not advise a carry over it" output_matches "Next step: swarmctl volume forget shop_data" despite_alerts laptop status
 check "it writes" write_all shop fourth
 unset DB
 check "the release comes back on request" output_matches "release of that backup is deployed" laptop stack restore --release
@@ -116,6 +135,7 @@ check "the project starts empty" env CRON='*/3 * * * * *' "$lab_script" laptop u
 check "the schedule is followed" within 120 has_scheduled 3
 check "the project keeps fewer" env KEEP=1 "$lab_script" laptop up -d
 check "a restore names both" output_matches "has started empty.*--snapshot $first.* for the earlier data" not laptop stack restore
+check "the list marks the empty start" output_matches "started empty: .*shop_data" laptop stack backups --from vault
 check "the earlier data is restored" laptop stack restore --snapshot "$first" --yes
 check "all of it" output_is first read_all shop
 

@@ -49,6 +49,8 @@ static const char *choose_by(const char *text, struct backup_wish wish)
 	}
 	if (c.missing != NULL)
 		sw_buf_addf(&b, " missing %s", c.missing[0]);
+	if (c.outdated != NULL)
+		sw_buf_addf(&b, " (%s)", c.outdated[0]);
 	if (c.passed_over != NULL)
 		sw_buf_addf(&b, " over %s", c.passed_over->id);
 	if (c.before_empty != NULL)
@@ -133,14 +135,22 @@ static void the_last_complete_backup_is_taken(void **state)
 
 static void data_with_its_own_backups_comes_from_those(void **state)
 {
-	const char *list = SNAPSHOT("a", 1, DATA("logs", 1))
-		SNAPSHOT("b", 2, BOTH(1) WHOLE("absent { name: \"logs\" target: \"cheap\" }"))
-			SNAPSHOT("c", 900, DATA("logs", 1)) SNAPSHOT("d", 901, DATA("shop_old", 1));
+#define WITHOUT_LOGS BOTH(1) WHOLE("absent { name: \"logs\" target: \"cheap\" }")
+#define CHEAP(id, second)                                                             \
+	"snapshots { id: \"" id "\" host: \"us\" target: \"cheap\" time_ms: " #second \
+	"000 " DATA("logs", 1) " } "
+	const char *list = CHEAP("a", 1) SNAPSHOT("b", 2, WITHOUT_LOGS) CHEAP("c", 900)
+		SNAPSHOT("d", 901, DATA("shop_old", 1));
 
 	(void)state;
 	assert_string_equal(choose(list), "b:shop_db,shop_files c:logs");
 	assert_string_equal(choose_by(list, (struct backup_wish){.snapshot = "b"}),
 			    "b:shop_db,shop_files a:logs");
+	/* The volume got its own target after the first backup, and that target is lost. */
+	assert_string_equal(choose(SNAPSHOT("a", 1, BOTH(1) DATA("logs", 1) WHOLE(""))
+					   SNAPSHOT("b", 2, WITHOUT_LOGS)),
+			    "b:shop_db,shop_files a:logs (logs comes from the older snapshot a, "
+			    "because no backup of it was found in cheap)");
 }
 
 static void backups_of_release_0_4_restore_a_project(void **state)
@@ -173,6 +183,26 @@ static void a_restore_names_the_data_from_before_an_empty_start(void **state)
 	assert_string_equal(choose(EMPTIED SNAPSHOT("e", 5, BOTH(1) WHOLE(""))),
 			    "e:shop_db,shop_files");
 	assert_string_equal(expire(EMPTIED, "keep_last: 1", NULL), "ac");
+}
+
+static void a_renamed_volume_is_followed_by_its_place(void **state)
+{
+#define MOUNTED(name, series)                                               \
+	"members: \"" name "\" items { name: \"" name "\" series: " #series \
+	" service: \"shop_web\" path: \"/data\" } " WHOLE("")
+#define RENAMED  SNAPSHOT("a", 1, MOUNTED("old", 1)) SNAPSHOT("b", 2, MOUNTED("new", 2))
+#define RESTORED RENAMED SNAPSHOT("c", 3, MOUNTED("new", 1))
+	sw_automsg Pb__StackBackupsReply *list =
+		msg_text_read(&pb__stack_backups_reply__descriptor, RESTORED);
+	sw_autostrv char **fresh = backup_list_fresh_starts(list, 1);
+
+	(void)state;
+	assert_string_equal(choose(RENAMED), "b:new before a");
+	assert_string_equal(choose(RESTORED), "c:new");
+	assert_int_equal(sw_strv_len(fresh), 1);
+	assert_string_equal(fresh[0], "new");
+	assert_null(backup_list_fresh_starts(list, 0));
+	assert_null(backup_list_fresh_starts(list, 2));
 }
 
 static void a_restored_cluster_goes_on_from_its_ancestor(void **state)
@@ -222,6 +252,7 @@ int main(void)
 		cmocka_unit_test(data_with_its_own_backups_comes_from_those),
 		cmocka_unit_test(backups_of_release_0_4_restore_a_project),
 		cmocka_unit_test(a_restore_names_the_data_from_before_an_empty_start),
+		cmocka_unit_test(a_renamed_volume_is_followed_by_its_place),
 		cmocka_unit_test(a_restored_cluster_goes_on_from_its_ancestor),
 		cmocka_unit_test(no_series_displaces_another),
 	};
