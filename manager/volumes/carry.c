@@ -168,8 +168,10 @@ static void continue_series(const struct store_tx *tx, Pb__GroupMember *m, const
 {
 	const Pb__VolumeGroup *g = copies_find_group(tx, from);
 	const Pb__GroupMember *original = g != NULL ? group_find_member(g, from) : NULL;
+	bool stores_series = format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
+			     FORMAT_VERSION(0, 5);
 
-	if (original != NULL)
+	if (original != NULL && stores_series)
 		m->series = member_series(original);
 }
 
