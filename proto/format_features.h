@@ -49,7 +49,7 @@ enum format_feature {
 	FEATURE_RISK_TERMS = FORMAT_VERSION(0, 5), /* any leader holds a deploy that has risks */
 	FEATURE_IMAGE_TAGS = FORMAT_VERSION(0, 5), /* the cluster records what a tag means */
 	FEATURE_INHERITED_HOSTNAMES = FORMAT_VERSION(0, 5), /* peers can resolve such a name */
-	FEATURE_LINEAGES = FORMAT_VERSION(0, 5), /* a deploy can restart, and keep files */
+	FEATURE_LINEAGES = FORMAT_VERSION(0, 5),        /* a deploy can restart, and keep files */
 	FEATURE_PROJECT_BACKUPS = FORMAT_VERSION(0, 5), /* and targets that keep the cluster */
 	FEATURE_WRITABLE_SUBMOUNTS = FORMAT_VERSION(0, 5),
 };
