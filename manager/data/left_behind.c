@@ -269,6 +269,17 @@ static const Pb__GroupMember *find_member(const struct store_tx *tx, const char 
 	return g != NULL ? group_find_member(g, name) : NULL;
 }
 
+static bool is_restored_since(const struct store_tx *tx, const char *name, int64_t since_ms)
+{
+	const Pb__VolumeGroup *g = copies_find_group(tx, name);
+
+	if (g == NULL)
+		return false;
+	const Pb__GroupOperation *last = group_operation(g);
+
+	return *last->snapshot != 0 && *last->error == 0 && last->stopped_ms >= since_ms;
+}
+
 struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	const Pb__DataPlace *was = c->hidden_from;
@@ -293,8 +304,12 @@ struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__V
 	const Pb__GroupMember *m = find_member(tx, p->name), *hidden = find_member(tx, c->name);
 
 	way.has_other_copy = m != NULL && *m->copy_from != 0 && m->copy_ms >= was->left_ms;
-	way.has_restored_copy = m != NULL && hidden != NULL && !way.has_other_copy &&
-				member_series(m) == member_series(hidden);
+	/* A carry passes the series on too, so that alone does not show a restore. */
+	bool shares_series =
+		m != NULL && hidden != NULL && member_series(m) == member_series(hidden);
+
+	way.has_restored_copy = shares_series && !way.has_other_copy &&
+				is_restored_since(tx, p->name, was->left_ms);
 	return way;
 }
 
