@@ -28,6 +28,7 @@ int keep_report_lack(struct keep_call *call, const char *what, struct sw_error *
 	sw_autofree char *text = sw_asprintf("%s: %s", what, err->msg);
 	Pb__KeptEvent event = PB__KEPT_EVENT__INIT;
 
+	/* One missing part is worth going on without, but these failures would hit every part. */
 	if (worker_check(call->worker, err) != 0 || is_target_unusable)
 		return err->code;
 	event.lack = text;
@@ -42,6 +43,7 @@ char *keep_describe_image(const Pb__KeptImage *image)
 	return sw_asprintf("the image %s", name);
 }
 
+/* The turn is shared with the volumes' backups, so only the event loop may take it. */
 static void try_to_take_turn(void *arg)
 {
 	struct keep_call *call = arg;
@@ -95,6 +97,7 @@ static void serve(struct keep_env *env, struct rpc_stream *s, const ProtobufCMes
 	}
 	struct keep_call *call = sw_new(struct keep_call);
 
+	/* The thread goes on after this handler has returned, so it needs its own request. */
 	*call = (struct keep_call){env, work, request != NULL ? msg_clone(request) : NULL};
 	env->n_calls++;
 	(void)worker_start(env->images->loop, s, work_in_thread, call_on_end, call);

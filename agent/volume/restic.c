@@ -169,8 +169,10 @@ static int exchange_and_wait(const struct restic *r, pid_t pid, int pidfd, uint6
 static int spawn_and_wait(const struct restic *r, char *const *argv, const int *fds,
 			  const char *command, uint64_t timeout_ms, struct sw_error *err)
 {
-	const int given[N_FDS] = {r->input_fd ?: fds[INPUT_FD], r->output_fd ?: fds[OUTPUT_FD],
-				  fds[ERRORS_FD], fds[ENV_FD]};
+	/* A caller that streams data to or from restic brings its own end for that. */
+	int input_fd = r->input_fd ?: fds[INPUT_FD];
+	int output_fd = r->output_fd ?: fds[OUTPUT_FD];
+	const int given[N_FDS] = {input_fd, output_fd, fds[ERRORS_FD], fds[ENV_FD]};
 	sw_autoclose int pidfd = -1;
 	int rc, status;
 	pid_t pid;

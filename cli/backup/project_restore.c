@@ -69,7 +69,11 @@ static int choose(struct restoring *r, struct sw_error *err)
 	const struct backup_wish wish = {w->stack, w->snapshot, w->origin, w->until_ms};
 	int rc = project_list_backups(r->client, r->out, w->stack, w->target, &r->list, err);
 
-	return rc ?: backup_choose(r->list, &wish, &r->choice, err) ?: check_earlier_data(r, err);
+	if (rc == 0)
+		rc = backup_choose(r->list, &wish, &r->choice, err);
+	if (rc == 0)
+		rc = check_earlier_data(r, err);
+	return rc;
 }
 
 /* ---- saying what will happen ---- */

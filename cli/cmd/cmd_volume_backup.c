@@ -82,10 +82,15 @@ static int read_credentials(const struct cli *cli, Pb__BackupTargetSpec *spec, s
 int backup_target_read_secrets(const struct cli *cli, Pb__BackupTargetSpec *spec,
 			       struct sw_error *err)
 {
-	int rc = read_option_file(cli, "password-file", &spec->password, err)
-			 ?: read_option_file(cli, "ssh-key", &spec->ssh_key, err);
+	int rc = read_option_file(cli, "password-file", &spec->password, err);
 
-	return rc ?: read_option_file(cli, "known-hosts", &spec->known_hosts, err) ?: read_credentials(cli, spec, err);
+	if (rc == 0)
+		rc = read_option_file(cli, "ssh-key", &spec->ssh_key, err);
+	if (rc == 0)
+		rc = read_option_file(cli, "known-hosts", &spec->known_hosts, err);
+	if (rc == 0)
+		rc = read_credentials(cli, spec, err);
+	return rc;
 }
 
 /* A manager of an earlier release would drop the option without a word. */

@@ -79,8 +79,10 @@ static void an_empty_filling_is_remembered_unless_the_volume_has_options(void **
 	sw_autofree char *data = vol_path(store, "shared", "_data");
 
 	(void)state;
-	if (setxattr(dir, "user.test", "", 0, 0) != 0)
+	if (setxattr(dir, "user.test", "", 0, 0) != 0) {
+		print_message("skipped: the file system has no extended attributes\n");
 		skip();
+	}
 	run_in(image, "true");
 	run_in(data, "true");
 	assert_false(vol_was_filled(store, "shared"));
