@@ -8,12 +8,12 @@
 #include <stdio.h>
 
 #ifdef SW_NEXT_RELEASE /* simulates the next release, for tests/integration/upgrade.sh */
-const char program_version[] = "0.6.0";
-const uint32_t newest_supported_format = FORMAT_VERSION(0, 6);
+const char program_version[] = "0.7.0";
+const uint32_t newest_supported_format = FORMAT_VERSION(0, 7);
 const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
 #else
 const char program_version[] = SW_VERSION;
-const uint32_t newest_supported_format = FORMAT_VERSION(0, 5);
+const uint32_t newest_supported_format = FORMAT_VERSION(0, 6);
 const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
 #endif
 
@@ -176,8 +176,12 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 5), &pb__file_ref__descriptor, "as_env"},
 	{FORMAT_VERSION(0, 5), &pb__file_ref__descriptor, "variable"},
 	{FORMAT_VERSION(0, 5), &pb__file_ref__descriptor, "skipped_variables"},
+	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "is_extra"},
+	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "retentions"},
+	{FORMAT_VERSION(0, 6), &pb__group_member__descriptor, "is_spared"},
+	{FORMAT_VERSION(0, 6), &pb__project_point__descriptor, "unsaved"},
 #ifdef SW_NEXT_RELEASE
-	{FORMAT_VERSION(0, 6), &pb__cluster__descriptor, "placement"},
+	{FORMAT_VERSION(0, 7), &pb__cluster__descriptor, "placement"},
 #endif
 	{0},
 };
