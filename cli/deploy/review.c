@@ -44,8 +44,8 @@ static Pb__RiskTerms *terms_of(struct review *r)
 	return r->terms;
 }
 
-static int call_once(struct review *r, bool is_dry_run, Pb__StackApplyReply **reply,
-		     struct sw_error *err)
+static int call_leader(struct review *r, bool is_dry_run, Pb__StackApplyReply **reply,
+		       struct sw_error *err)
 {
 	Pb__StackApplyRequest *deploy = as_deploy(r);
 	enum cli_method method = deploy != NULL ? METHOD_StackApply : METHOD_StackRollback;
@@ -81,7 +81,7 @@ static int call_with_facts(struct review *r, bool is_dry_run, Pb__StackApplyRepl
 {
 	terms_of(r)->holds = true;
 	for (;;) {
-		if (call_once(r, is_dry_run, reply, err) != 0)
+		if (call_leader(r, is_dry_run, reply, err) != 0)
 			return err->code;
 		bool is_open = is_dry_run || is_held(*reply);
 
@@ -357,7 +357,7 @@ int review_apply(struct review *r, Pb__StackApplyReply **ret, struct sw_error *e
 		} else if (has_wishes((*ret)->risk_report)) {
 			/* The rounds are used up, so the leader's guess must do. */
 			r->terms->holds = false;
-			if (call_once(r, /* is_dry_run */ false, ret, err) != 0)
+			if (call_leader(r, /* is_dry_run */ false, ret, err) != 0)
 				return err->code;
 			finish(r, *ret);
 			return 0;
