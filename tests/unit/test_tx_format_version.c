@@ -4,7 +4,7 @@
  * Tests that a transaction cannot use a new field until the cluster has reached the format version
  * that introduced the field.
  *
- * Defining SW_NEXT_RELEASE simulates release 0.6, which introduces the field Cluster.placement.
+ * Defining SW_NEXT_RELEASE simulates release 0.7, which introduces the field Cluster.placement.
  */
 #define SW_NEXT_RELEASE
 #include "proto/format_version.c"
@@ -14,7 +14,7 @@
 static void a_new_field_needs_the_new_format_version(void **state)
 {
 	(void)state;
-	for (uint32_t minor_version = 1; minor_version <= 6; minor_version++) {
+	for (uint32_t minor_version = 1; minor_version <= 7; minor_version++) {
 		struct store *s = store_new();
 		struct store_tx *tx = store_tx_new(s, 1);
 		Pb__Cluster *c = msg_text_read(&pb__cluster__descriptor, "id: 1");
@@ -31,9 +31,9 @@ static void a_new_field_needs_the_new_format_version(void **state)
 		assert_int_equal(store_tx_check_format_version(tx, &err), 0);
 		c->placement = 1;
 		assert_int_equal(store_tx_check_format_version(tx, &err),
-				 minor_version < 6 ? SW_EPRECOND : 0);
-		if (minor_version < 6)
-			assert_non_null(strstr(err.msg, "Cluster.placement needs release 0.6"));
+				 minor_version < 7 ? SW_EPRECOND : 0);
+		if (minor_version < 7)
+			assert_non_null(strstr(err.msg, "Cluster.placement needs release 0.7"));
 		store_tx_free(tx);
 		store_free(s);
 	}
