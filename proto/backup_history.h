@@ -1,7 +1,7 @@
 /**
- * The order in which a repository's snapshots were made, and which of them stay. A snapshot's date
- * comes from a clock, and may be wrong. So each also has a rank, which is greater than that of any
- * snapshot of its volumes that was there before it. This module does no I/O.
+ * The order in which a repository's snapshots were made. A snapshot's date comes from a clock, and
+ * may be wrong. So each also has a rank, which is greater than that of any snapshot of its volumes
+ * that was there before it. This module does no I/O.
  */
 #pragma once
 
@@ -36,11 +36,3 @@ int64_t backup_history_next_rank(const struct backup_history *h, int64_t time_ms
 /** Counts the snapshots of release 0.4 that have `name`, and are not older than `since_ms`, to `series`. */
 void backup_history_assume_series(struct backup_history *h, const char *name, uint64_t series,
 				  int64_t since_ms);
-
-/**
- * Returns the IDs of the snapshots that the policy keeps in none of their series, oldest first, as a
- * string vector. The history is sorted. The last snapshot of each series stays, and so does every one
- * that is not a scheduled snapshot of `origin`.
- */
-char **backup_history_list_expired(const struct backup_history *h, const char *origin,
-				   const Pb__BackupPolicy *p);

@@ -10,6 +10,7 @@
 
 /* A later release may add fields at the end. */
 enum { ITEM_KEY, ITEM_SERIES, ITEM_SERVICE, ITEM_SLOT, ITEM_PATH, ITEM_NODE, ITEM_TARGET, N_ITEM };
+enum { ITEM_IMAGE = N_ITEM }; /* since release 0.6 */
 enum { POINT_RELEASE, POINT_GENERATION, POINT_COMMIT, N_POINT };
 
 /* ---- writing ---- */
@@ -25,9 +26,10 @@ static char *format_item(const char *word, const Pb__BackupItem *item)
 	sw_autofree char *key = member_key(item->name);
 	sw_autofree char *service = key_encode(item->service), *path = key_encode(item->path);
 	sw_autofree char *node = key_encode(item->node), *target = key_encode(item->target);
+	sw_autofree char *image = key_encode(item->image);
 
-	return sw_asprintf("%s=%s:%" PRIu64 ":%s:%u:%s:%s:%s", word, key, item->series, service,
-			   item->slot, path, node, target);
+	return sw_asprintf("%s=%s:%" PRIu64 ":%s:%u:%s:%s:%s:%s", word, key, item->series, service,
+			   item->slot, path, node, target, image);
 }
 
 static void add_point(char ***tags, const Pb__ProjectPoint *point)
@@ -39,6 +41,12 @@ static void add_point(char ***tags, const Pb__ProjectPoint *point)
 		*tags = sw_strv_add(*tags, "apart");
 	for (size_t i = 0; i < point->n_absent; i++)
 		add_tag(tags, format_item("absent", point->absent[i]));
+	/* Release 0.5 ignores these. As `absent`, they would make it pass over every new backup. */
+	for (size_t i = 0; i < point->n_unsaved; i++) {
+		bool is_as_sent = point->unsaved[i]->state == PB__MOUNT_STATE__MOUNT_AS_SENT;
+
+		add_tag(tags, format_item(is_as_sent ? "sent" : "left-out", point->unsaved[i]));
+	}
 }
 
 char **backup_tags_write(const Pb__BackupSnapshot *s, int64_t rank)
@@ -50,6 +58,8 @@ char **backup_tags_write(const Pb__BackupSnapshot *s, int64_t rank)
 	add_tag(&tags, sw_asprintf("rank=%" PRId64, rank));
 	if (s->is_scheduled)
 		tags = sw_strv_add(tags, "scheduled");
+	if (s->is_extra)
+		tags = sw_strv_add(tags, "extra");
 	if (*project != 0)
 		add_tag(&tags, sw_asprintf("project=%s", project));
 	for (size_t i = 0; i < s->n_members; i++) {
@@ -92,6 +102,8 @@ static Pb__BackupItem *parse_item(const char *text)
 	set_decoded(&item->path, fields[ITEM_PATH]);
 	set_decoded(&item->node, fields[ITEM_NODE]);
 	set_decoded(&item->target, fields[ITEM_TARGET]);
+	if (sw_strv_len(fields) > ITEM_IMAGE)
+		set_decoded(&item->image, fields[ITEM_IMAGE]);
 	return item;
 }
 
@@ -108,6 +120,18 @@ static Pb__ProjectPoint *need_point(Pb__BackupSnapshot *s)
 	if (s->point == NULL)
 		s->point = msg_new(&pb__project_point__descriptor);
 	return s->point;
+}
+
+static void add_unsaved(const char *text, Pb__MountState state, Pb__BackupSnapshot *s)
+{
+	Pb__BackupItem *item = parse_item(text);
+
+	if (item == NULL)
+		return;
+	Pb__ProjectPoint *point = need_point(s);
+
+	item->state = state;
+	msg_add(&point->unsaved, &point->n_unsaved, item);
 }
 
 static void read_point(const char *text, Pb__ProjectPoint *point)
@@ -127,6 +151,8 @@ void backup_tags_read(const char *tag, Pb__BackupSnapshot *s, int64_t *rank)
 
 	if (sw_streq(tag, "scheduled"))
 		s->is_scheduled = true;
+	else if (sw_streq(tag, "extra"))
+		s->is_extra = true;
 	else if (sw_streq(tag, "apart"))
 		need_point(s)->is_apart = true;
 	else if ((value = sw_skip_prefix(tag, "instant=")) != NULL)
@@ -143,4 +169,8 @@ void backup_tags_read(const char *tag, Pb__BackupSnapshot *s, int64_t *rank)
 		read_point(value, need_point(s));
 	else if ((value = sw_skip_prefix(tag, "absent=")) != NULL)
 		add_item(value, &need_point(s)->absent, &need_point(s)->n_absent);
+	else if ((value = sw_skip_prefix(tag, "sent=")) != NULL)
+		add_unsaved(value, PB__MOUNT_STATE__MOUNT_AS_SENT, s);
+	else if ((value = sw_skip_prefix(tag, "left-out=")) != NULL)
+		add_unsaved(value, PB__MOUNT_STATE__MOUNT_LEFT_OUT, s);
 }

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/outside.h"
 #include "base/str.h"
+#include "proto/backup_retention.h"
 #include "proto/backup_rules.h"
 #include "proto/backup_snapshot.h"
 #include "proto/backup_tags.h"
@@ -288,7 +289,8 @@ static void describe_snapshot(struct leader *l)
 	l->snapshot = s;
 	msg_set_str(&s->host, l->part->job->duty->backup_host);
 	msg_set_str(&s->project, run->order->project);
-	s->is_scheduled = run->order->is_scheduled;
+	s->is_extra = run->order->is_extra;
+	s->is_scheduled = run->order->is_scheduled && !s->is_extra;
 	for (size_t i = 0; i < run->n_parts; i++)
 		if (is_saved(&run->parts[i]))
 			add_members(s, &run->parts[i]);
@@ -312,6 +314,10 @@ static int contact_target(struct leader *l, struct sw_error *err)
 			repository_add_filter(&filters, group_of(p)->members[i]->name);
 	if (filters == NULL)
 		return sw_fail(err, SW_EPRECOND, "the volumes have been removed");
+	/* Earlier snapshots may be shared with other volumes, whose policies judge whole series. */
+	for (size_t i = 0; i < run->order->n_retentions; i++)
+		for (size_t k = 0; k < run->order->retentions[i]->n_members; k++)
+			repository_add_filter(&filters, run->order->retentions[i]->members[k]);
 	/* An attempt that was given up may have left a snapshot all the same. */
 	backup_history_fini(&l->history);
 	l->history = (struct backup_history){0};
@@ -450,11 +456,52 @@ static void assume_series(struct leader *l)
 		}
 }
 
+struct present_policies {
+	const struct backup_part *leading;
+	Pb__GroupBackup *order; /* a copy of the run's, which gets the parts' retentions too */
+};
+
+/* This runs on the loop, because `keep` may have been raised since the jobs got their duties. */
+static void add_policies_of_parts(void *arg)
+{
+	const struct present_policies *x = arg;
+	const struct backup_run *run = x->leading->run;
+	const struct duties *duties = x->leading->job->duties;
+
+	for (size_t i = 0; i < run->n_parts; i++) {
+		const struct duty *duty =
+			ordered_map_get(&duties->by_id, ordered_map_id_key(run->group_ids[i]));
+		const Pb__VolumeGroup *g = duty != NULL ? duty->current->group : NULL;
+		const Pb__BackupPolicy *policy = g != NULL ? group_policy(g)->backup : NULL;
+
+		if (policy == NULL || !sw_streq(policy->target, x->order->target))
+			continue;
+		Pb__Retention *r = backup_retention_of_group(g, policy);
+
+		/* Data that is backed up alone may have been left behind, with an outdated policy. */
+		if (x->order->joint != NULL)
+			msg_set_str(&r->project, g->policy->project);
+		msg_add(&x->order->retentions, &x->order->n_retentions, r);
+	}
+}
+
+static char **list_expired(struct leader *l)
+{
+	sw_automsg Pb__GroupBackup *order = msg_clone_of(Pb__GroupBackup, l->part->run->order);
+
+	worker_run_on_loop(l->restic.worker, add_policies_of_parts,
+			   &(struct present_policies){l->part, order});
+	assume_series(l);
+	const struct retention_terms terms = {l->part->job->duty->backup_host, order->retentions,
+					      order->n_retentions, l->snapshot->time_ms};
+
+	return backup_list_expired(&l->history, &terms);
+}
+
 static void tidy_target(struct leader *l)
 {
 	const struct backup_run *run = l->part->run;
 	struct job *job = l->part->job;
-	const Pb__BackupPolicy *policy = group_policy(job->duty->group)->backup;
 	bool is_scheduled = run->order->is_scheduled, is_damaged = job->duty->target_is_damaged;
 	struct sw_error warning = {0};
 	int rc = 0;
@@ -462,10 +509,8 @@ static void tidy_target(struct leader *l)
 	job->n_bytes = 0;
 	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_TIDYING;
 	/* In a damaged repository, an old snapshot may be the last one that can be restored. */
-	if (is_scheduled && policy != NULL && !is_damaged) {
-		assume_series(l);
-		sw_autostrv char **ids =
-			backup_history_list_expired(&l->history, job->duty->backup_host, policy);
+	if (is_scheduled && !is_damaged) {
+		sw_autostrv char **ids = list_expired(l);
 
 		rc = repository_forget(&l->restic, ids, &warning);
 	}

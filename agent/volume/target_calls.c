@@ -4,10 +4,12 @@
  */
 #include "agent/volume/internal.h"
 #include "agent/volume/repository.h"
+#include "base/clock.h"
 #include "base/id.h"
 #include "base/outside.h"
 #include "base/rand.h"
 #include "base/str.h"
+#include "proto/backup_retention.h"
 #include "proto/backup_snapshot.h"
 
 enum { CALLS_MAX = 4, LISTED_MAX = 5000, LISTED_MAX_BYTES = 3 << 20, SECOND_OPINION_MS = 5000 };
@@ -102,27 +104,6 @@ static void take_turn(void *arg)
 	call->has_turn = duties_take_target_turn(call->duties);
 }
 
-static void add_expired(const struct backup_history *all, const char *origin,
-			const Pb__Retention *retention, char ***ids)
-{
-	sw_auto(backup_history) struct backup_history h = {0};
-
-	for (size_t i = 0; i < all->n_entries; i++) {
-		const Pb__BackupSnapshot *s = all->entries[i].snapshot;
-		bool has_member = false;
-
-		for (size_t k = 0; k < retention->n_members; k++)
-			has_member |= snapshot_has(s, retention->members[k]);
-		if (has_member)
-			backup_history_add(&h, msg_clone(&s->base), all->entries[i].rank);
-	}
-	sw_autostrv char **expired = backup_history_list_expired(&h, origin, retention->policy);
-
-	for (size_t i = 0; i < sw_strv_len(expired); i++)
-		if (!sw_strv_has(*ids, expired[i]))
-			*ids = sw_strv_add(*ids, expired[i]);
-}
-
 /* The first pass only deletes, since a full target has no room for files that are packed anew. */
 static int prune(struct restic_call *call, const struct restic *r, struct sw_error *err)
 {
@@ -138,9 +119,11 @@ static int prune(struct restic_call *call, const struct restic *r, struct sw_err
 			return rc;
 	rc = repository_run(r, RESTIC_ARGS("unlock", "--quiet"), RESTIC_CONTACT_MS, NULL, err)
 		     ?: repository_read_history(r, NULL, WORK_TIMEOUT_MS, &all, err);
-	for (size_t i = 0; rc == 0 && i < request->n_retentions; i++)
-		if (request->retentions[i]->policy != NULL)
-			add_expired(&all, request->origin, request->retentions[i], &ids);
+	const struct retention_terms terms = {request->origin, request->retentions,
+					      request->n_retentions, sw_wall_ms()};
+
+	if (rc == 0)
+		ids = backup_list_expired(&all, &terms);
 	call->reply->n_removed = (uint32_t)sw_strv_len(ids);
 	rc = rc ?: repository_forget(r, ids, err);
 	rc = rc

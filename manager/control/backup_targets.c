@@ -10,6 +10,7 @@
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
+#include "manager/volumes/retentions.h"
 #include "proto/backup_rules.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -409,27 +410,6 @@ void ctl_on_stack_backups(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	run_restic(c, s, runner, &request, /* wants_all_origins */ true, &reply->base);
 }
 
-static void add_retentions(const struct store *s, Pb__ResticRequest *request)
-{
-	struct store_iter it = {0};
-
-	for (const struct store_object *o;
-	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
-		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
-		const Pb__BackupPolicy *policy = group_policy(g)->backup;
-
-		if (policy == NULL || !sw_streq(policy->target, request->target->name))
-			continue;
-		Pb__Retention *retention = msg_new(&pb__retention__descriptor);
-
-		retention->policy = msg_clone_of(Pb__BackupPolicy, policy);
-		for (size_t i = 0; i < g->n_members; i++)
-			msg_add_str(&retention->members, &retention->n_members,
-				    g->members[i]->name);
-		msg_add(&request->retentions, &request->n_retentions, retention);
-	}
-}
-
 static int check_target_may_be_pruned(const struct store *s, const Pb__BackupTarget *target,
 				      struct sw_error *err)
 {
@@ -473,7 +453,10 @@ void ctl_on_backup_target_prune(struct rpc_stream *s, const ProtobufCMessage *m,
 	request->target = msg_clone_of(Pb__BackupTargetSpec, target->spec);
 	request->prunes = true;
 	request->origin = origin_of_cluster(store);
-	add_retentions(store, request);
+	struct store_tx *tx = store_tx_new(store, 0);
+
+	retentions_add_for_prune(tx, request);
+	store_tx_free(tx);
 	run_restic(c, s, runner, request, /* wants_all_origins */ false,
 		   msg_new(&pb__backup_target_prune_reply__descriptor));
 }

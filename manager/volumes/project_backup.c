@@ -7,7 +7,10 @@
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/retentions.h"
 #include "manager/volumes/row_set.h"
+
+#include <sys/param.h>
 
 enum { WHY_MAX_BYTES = 300 };
 
@@ -84,7 +87,7 @@ static void add_part(struct run *run, Pb__VolumeGroup *g)
 	joint->group_ids[joint->n_group_ids++] = g->id;
 }
 
-/* Gives all the parts the same run, and saves the rows. */
+/* Gives all the parts the same run. */
 static void join_parts(struct run *run)
 {
 	uint64_t id = 0;
@@ -97,7 +100,6 @@ static void join_parts(struct run *run)
 		b->joint = msg_clone_of(Pb__ProjectRun, run->joint);
 		msg_set_str(&b->project, run->stack);
 	}
-	row_set_save(&run->groups, run->tx);
 }
 
 static const Pb__VolumeGroup *find_running(const struct row_set *groups)
@@ -123,19 +125,70 @@ static void load_groups(struct run *run, char *const *names)
 
 /* ---- on a schedule ---- */
 
-static void begin_alone(struct store_tx *tx, Pb__VolumeGroup *g, int64_t next_ms)
+/*
+ * Whether a time of the schedule has come since the group was last saved. If not, the run is a first
+ * backup, or repeats one that has failed only for other groups. Whoever may deploy can cause those at
+ * will, so they must not count toward `keep`.
+ */
+static bool is_due_by_cron(const struct store_tx *tx, const Pb__VolumeGroup *g,
+			   const struct backup_schedule *schedule)
 {
-	g->backup->next_ms = next_ms;
-	volumes_start_backup(tx, g, g->policy->backup->target, /* is_scheduled */ true);
+	const Pb__GroupBackup *b = group_backup(g);
+	/* Unlike the date of the snapshot, the beginning of the run is by the leader's clock. */
+	int64_t saved_ms = *b->error == 0 && b->started_ms != 0 ? b->started_ms : b->instant_ms;
+	int64_t since_ms = MAX(saved_ms, g->policy_ms);
+
+	return schedule->find_time_after(schedule->arg, since_ms) <= store_tx_now(tx);
 }
 
-bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g, int64_t next_ms)
+/* Tells the agent what it needs to remove old backups afterward. */
+static void set_retention_terms(const struct store_tx *tx, Pb__VolumeGroup *g, bool is_extra)
+{
+	if (!g->backup->is_running ||
+	    !store_has_feature(store_tx_get_store(tx), FEATURE_OWN_RETENTION))
+		return;
+	g->backup->is_extra = is_extra;
+	retentions_add_for_run(tx, g, g->backup);
+}
+
+static void begin_alone(struct store_tx *tx, Pb__VolumeGroup *g,
+			const struct backup_schedule *schedule)
+{
+	bool is_extra = !is_due_by_cron(tx, g, schedule);
+
+	g->backup->next_ms = schedule->find_time_after(schedule->arg, store_tx_now(tx));
+	volumes_start_backup(tx, g, g->policy->backup->target, /* is_scheduled */ true);
+	set_retention_terms(tx, g, is_extra);
+}
+
+/* All parts get the same terms, since the agent takes them from whichever it hears of first. */
+static void share_retention_terms(struct run *run, bool is_extra)
+{
+	const Pb__GroupBackup *first = NULL;
+
+	for (size_t i = 0; i < run->joint->n_group_ids; i++) {
+		Pb__VolumeGroup *g = row_set_find(&run->groups, run->joint->group_ids[i]);
+
+		if (first == NULL) {
+			set_retention_terms(run->tx, g, is_extra);
+			first = g->backup;
+			continue;
+		}
+		g->backup->is_extra = first->is_extra;
+		for (size_t k = 0; k < first->n_retentions; k++)
+			msg_add(&g->backup->retentions, &g->backup->n_retentions,
+				msg_clone(&first->retentions[k]->base));
+	}
+}
+
+bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g,
+				    const struct backup_schedule *schedule)
 {
 	const Pb__VolumePolicy *policy = g->policy;
 
 	/* A group whose node is down tries again and again, which must not freeze the others. */
 	if (*policy->project == 0 || !row_primary_can_serve(store_tx_get_store(tx), g)) {
-		begin_alone(tx, g, next_ms);
+		begin_alone(tx, g, schedule);
 		return true;
 	}
 	sw_auto(run) struct run run = {tx, policy->project, policy->backup->target,
@@ -146,7 +199,7 @@ bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g, int
 	load_groups(&run, names);
 	/* Data that the project has left behind keeps its last policy, but is no part of it. */
 	if (row_set_find(&run.groups, g->id) == NULL || run.groups.n > PROJECT_GROUPS_MAX) {
-		begin_alone(tx, g, next_ms);
+		begin_alone(tx, g, schedule);
 		return true;
 	}
 	sw_auto(row_set) struct row_set parts = {.borrowed = g};
@@ -162,15 +215,21 @@ bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g, int
 	}
 	if (find_running(&parts) != NULL)
 		return false;
+	int64_t next_ms = schedule->find_time_after(schedule->arg, store_tx_now(tx));
+	bool is_extra = false;
+
 	for (size_t i = 0; i < parts.n; i++) {
 		Pb__VolumeGroup *part = row_set_find(&run.groups, parts.items[i]->id);
 
+		is_extra |= !is_due_by_cron(tx, part, schedule);
 		/* One that is being moved stays due, and so begins another run afterward. */
 		if (part->state == PB__GROUP_STATE__GROUP_STEADY)
 			row_need_backup(part)->next_ms = next_ms;
 		add_part(&run, part);
 	}
 	join_parts(&run);
+	share_retention_terms(&run, is_extra);
+	row_set_save(&run.groups, tx);
 	return true;
 }
 
@@ -287,6 +346,7 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 		}
 	}
 	join_parts(&run);
+	row_set_save(&run.groups, tx);
 	for (size_t i = 0; i < run.groups.n; i++)
 		add_run_to_reply(run.groups.items[i], reply);
 	return 0;

@@ -12,11 +12,18 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 
 /* The caller of these functions has loaded `g` (row_load), and saves it. They save the other groups. */
 
+/** The `cron` of the policy under which a run is due. */
+struct backup_schedule {
+	int64_t (*find_time_after)(const void *arg, int64_t after_ms);
+	const void *arg;
+};
+
 /**
  * Begins the scheduled run that is due for `g`, and gives its groups the next time. Returns false if
  * that must wait for another backup.
  */
-bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g, int64_t next_ms);
+bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g,
+				    const struct backup_schedule *schedule);
 /** Ends the run of `g` for all of its groups. `outcome` is a node's word, and `record` takes it. */
 void project_backup_end(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__GroupBackup *outcome,
 			void (*record)(struct store_tx *tx, Pb__VolumeGroup *g,

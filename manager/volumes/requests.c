@@ -467,6 +467,12 @@ int volumes_find_runner(const struct store *s, const Pb__BackupTargetSpec *targe
 	return SW_EPRECOND;
 }
 
+static void drop_retentions(Pb__GroupBackup *b)
+{
+	while (b->n_retentions > 0)
+		msg_free(&b->retentions[--b->n_retentions]->base);
+}
+
 void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *error)
 {
 	Pb__GroupBackup *b = g->backup;
@@ -475,6 +481,7 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 	b->is_running = false;
 	while (b->n_items > 0)
 		msg_free(&b->items[--b->n_items]->base);
+	drop_retentions(b);
 	msg_set_str(&b->error, error);
 	if (*error == 0) {
 		b->due_ms = b->next_ms;
@@ -521,7 +528,9 @@ void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *t
 
 	b->run = row_new_token(tx, b->run ^ g->id);
 	b->is_scheduled = is_scheduled;
+	b->is_extra = false;
 	b->is_running = true;
+	drop_retentions(b);
 	msg_set_str(&b->target, target_name);
 	if (store_has_feature(s, FEATURE_PROJECT_BACKUPS))
 		describe_for_snapshot(tx, g);

@@ -31,6 +31,13 @@ static int64_t next_scheduled_ms(const struct group_view *v, const Pb__BackupPol
 	return next_s == INT64_MAX ? INT64_MAX : next_s * 1000;
 }
 
+static int64_t find_time_in_own_schedule(const void *view, int64_t after_ms)
+{
+	const struct group_view *v = view;
+
+	return next_scheduled_ms(v, v->g->policy->backup, after_ms);
+}
+
 /* While no service mounts the volumes, as between `down` and `up`, the last policy stands. */
 static void adopt_policy(struct group_view *v)
 {
@@ -116,7 +123,9 @@ static void follow_schedule(struct group_view *v)
 	if (is_paused || g->backup->is_running || g->state != PB__GROUP_STATE__GROUP_STEADY ||
 	    !group_view_has_reached(v, g->backup->next_ms))
 		return;
-	if (project_backup_begin_scheduled(v->tx, g, next_scheduled_ms(v, p, v->now_ms)))
+	const struct backup_schedule schedule = {find_time_in_own_schedule, v};
+
+	if (project_backup_begin_scheduled(v->tx, g, &schedule))
 		group_view_has_reached(v, g->backup->next_ms);
 	else
 		group_view_has_reached(v, (v->now_ms / RUN_RECHECK_MS + 1) * RUN_RECHECK_MS);

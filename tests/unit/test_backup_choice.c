@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/backup_choice.h"
-#include "proto/backup_history.h"
+#include "proto/backup_retention.h"
 #include "proto/backup_snapshot.h"
 #include "proto/backup_tags.h"
 #include "proto/msg.h"
@@ -77,7 +77,12 @@ static const char *expire(const char *text, const char *policy_text, const char 
 		backup_history_add(&h, msg_clone(&list->snapshots[i]->base), (int64_t)i);
 	if (assumed != NULL)
 		backup_history_assume_series(&h, assumed, msg_text_parse_id("1"), 2000);
-	sw_autostrv char **ids = backup_history_list_expired(&h, "us", policy);
+	Pb__Retention for_all = {.n_members = 3,
+				 .members = (char *[]){"db", "shop_db", "shop_files"},
+				 .policy = policy,
+				 .project = "shop"};
+	sw_autostrv char **ids = backup_list_expired(
+		&h, &(struct retention_terms){"us", (Pb__Retention *[]){&for_all}, 1});
 
 	said[0] = 0;
 	for (size_t i = 0; i < sw_strv_len(ids); i++)

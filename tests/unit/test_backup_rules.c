@@ -1,10 +1,10 @@
 // links: proto
-/* Seeded property tests of proto/backup_rules.h and backup_history.h. SW_SEEDS sets the number of seeds. */
+/* Seeded property tests of how backups are dated, ordered, kept and checked. SW_SEEDS counts the seeds. */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/rand.h"
 #include "base/str.h"
-#include "proto/backup_history.h"
+#include "proto/backup_retention.h"
 #include "proto/backup_rules.h"
 #include "proto/msg.h"
 
@@ -100,7 +100,12 @@ static void back_up(struct repository *r, struct snapshot s, const Pb__BackupPol
 	if (!s.is_scheduled || !sw_streq(s.host, "us"))
 		return;
 	add_to_history(&h, r, r->n - 1);
-	expired = backup_history_list_expired(&h, "us", policy);
+	Pb__Retention for_all = {.n_members = 2,
+				 .members = (char *[]){"db", "files"},
+				 .policy = (Pb__BackupPolicy *)policy};
+
+	expired = backup_list_expired(
+		&h, &(struct retention_terms){"us", (Pb__Retention *[]){&for_all}, 1, s.time_ms});
 	for (char **id = expired; id != NULL && *id != NULL; id++) {
 		assert_true(sw_parse_u64(*id, r->n - 1, &i));
 		r->snapshots[i].is_gone = true;

@@ -1,0 +1,74 @@
+#include "manager/volumes/retentions.h"
+
+#include "base/mem.h"
+#include "base/ordered_map.h"
+#include "base/str.h"
+#include "manager/data/copies.h"
+#include "manager/volumes/project_data.h"
+#include "proto/backup_retention.h"
+
+/* Data that a project has left behind keeps its last policy, which no longer speaks for the project. */
+static bool is_policy_of_project(const struct store_tx *tx, const Pb__VolumePolicy *p)
+{
+	const Pb__Stack *stack = project_find_deployed(tx, p->project);
+	const Pb__VolumePolicy *present = members_default_policy(stack);
+
+	if (stack == NULL)
+		return true;
+	return present != NULL && msg_equal(&present->backup->base, &p->backup->base);
+}
+
+/* Returns NULL unless the group is backed up to the target. */
+static Pb__Retention *find_retention(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				     const char *target)
+{
+	sw_auto(gathering) struct gathering x = {0};
+
+	/* The row may not have had its turn since a deploy has raised `keep`. */
+	members_gather_group(tx, g, &x);
+	const Pb__VolumePolicy *p = x.is_mounted ? x.policy : group_policy(g);
+
+	if (p->backup == NULL || !sw_streq(p->backup->target, target))
+		return NULL;
+	Pb__Retention *r = backup_retention_of_group(g, p->backup);
+
+	if (is_policy_of_project(tx, p))
+		msg_set_str(&r->project, p->project);
+	return r;
+}
+
+void retentions_add_for_prune(const struct store_tx *tx, Pb__ResticRequest *request)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(store_tx_get_store(tx), PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
+		Pb__Retention *r =
+			find_retention(tx, (const Pb__VolumeGroup *)o, request->target->name);
+
+		if (r != NULL)
+			msg_add(&request->retentions, &request->n_retentions, r);
+	}
+}
+
+void retentions_add_for_run(const struct store_tx *tx, const Pb__VolumeGroup *g, Pb__GroupBackup *b)
+{
+	const char *project = *b->project != 0 ? b->project : group_policy(g)->project;
+	sw_autostrv char **names = *project != 0 ? project_list_data(tx, project) : NULL;
+	sw_auto(ordered_map) struct ordered_map known = {0};
+
+	ordered_map_set(&known, ordered_map_id_key(g->id), b);
+	for (size_t i = 0; b->joint != NULL && i < b->joint->n_group_ids; i++)
+		ordered_map_set(&known, ordered_map_id_key(b->joint->group_ids[i]), b);
+	for (size_t i = 0; i < sw_strv_len(names); i++) {
+		const Pb__VolumeGroup *other = copies_find_group(tx, names[i]);
+
+		if (other == NULL || ordered_map_has(&known, ordered_map_id_key(other->id)))
+			continue;
+		ordered_map_set(&known, ordered_map_id_key(other->id), b);
+		Pb__Retention *r = find_retention(tx, other, b->target);
+
+		if (r != NULL)
+			msg_add(&b->retentions, &b->n_retentions, r);
+	}
+}
