@@ -179,6 +179,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "is_extra"},
 	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "retentions"},
 	{FORMAT_VERSION(0, 6), &pb__group_member__descriptor, "is_spared"},
+	{FORMAT_VERSION(0, 6), &pb__group_operation__descriptor, "own_paths"},
 	{FORMAT_VERSION(0, 6), &pb__project_point__descriptor, "unsaved"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 7), &pb__cluster__descriptor, "placement"},
