@@ -21,6 +21,7 @@ struct parser {
 	struct sw_strmap *variables;
 	const struct dotenv_listener *listener;
 	bool is_alone;      /* see dotenv_parse_alone */
+	bool is_literal;    /* see dotenv_parse_literally */
 	const char *name;   /* of the variable whose value is being read */
 	size_t value_bytes; /* total size of the values */
 	struct dotenv_position *error_pos;
@@ -106,6 +107,10 @@ static int expand_variables(struct parser *parser, const char *start, const char
 					    .refuse_stray_dollars = !compose_rules};
 	struct sw_error ignored;
 
+	if (parser->is_literal) {
+		*ret = sw_strdup(text);
+		return 0;
+	}
 	if (interpolate(text, &env, ret, &ignored) == 0) {
 		if (unset_names != NULL && parser->is_alone) {
 			free(take_ptr(ret));
@@ -164,12 +169,13 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(VALUE_BYTES_MAX);
 	bool compose_rules = parser->env->compose_rules;
+	bool has_escapes = !parser->is_literal && (quote == '"' || compose_rules);
 	const char *start = parser->pos;
 
 	for (parser->pos++; *parser->pos != quote; parser->pos++) {
 		if (*parser->pos == 0)
 			return fail_at(parser, start, "this quote is not closed");
-		if (*parser->pos != '\\' || parser->pos[1] == 0 || (quote != '"' && !compose_rules))
+		if (*parser->pos != '\\' || parser->pos[1] == 0 || !has_escapes)
 			sw_buf_add_char(&b, *parser->pos);
 		else if (*++parser->pos == '$' && quote == '"')
 			sw_buf_add_str(&b, "$$"); /* expand_variables turns this into $ */
@@ -194,8 +200,11 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 /* For Compose, a comment follows a value and a space, so "X= #1" sets X to "#1". */
 static bool starts_comment(const struct parser *parser, const char *p)
 {
-	return *p == '#' && (parser->env->compose_rules ? p > parser->pos && p[-1] == ' '
-							: isspace((unsigned char)p[-1]));
+	if (*p != '#')
+		return false;
+	if (!parser->env->compose_rules)
+		return isspace((unsigned char)p[-1]);
+	return p > parser->pos && (p[-1] == ' ' || (parser->is_literal && p[-1] == '\t'));
 }
 
 static int parse_unquoted(struct parser *parser, char **ret)
@@ -329,15 +338,28 @@ static const char *find_nothing(void *arg, const char *name)
 	return NULL;
 }
 
-int dotenv_parse_alone(const char *text, struct sw_strmap *variables,
+static int parse_alone(const char *text, bool is_literal, struct sw_strmap *variables,
 		       struct dotenv_position *error_pos, struct sw_error *err)
 {
 	const struct interpolate_env env = {.getenv = find_nothing, .compose_rules = true};
 	struct parser parser = {.env = &env,
 				.variables = variables,
 				.is_alone = true,
+				.is_literal = is_literal,
 				.error_pos = error_pos,
 				.err = err};
 
 	return parse_text(&parser, text);
+}
+
+int dotenv_parse_alone(const char *text, struct sw_strmap *variables,
+		       struct dotenv_position *error_pos, struct sw_error *err)
+{
+	return parse_alone(text, /* is_literal */ false, variables, error_pos, err);
+}
+
+int dotenv_parse_literally(const char *text, struct sw_strmap *variables,
+			   struct dotenv_position *error_pos, struct sw_error *err)
+{
+	return parse_alone(text, /* is_literal */ true, variables, error_pos, err);
 }

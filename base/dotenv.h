@@ -41,6 +41,9 @@ int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_
  */
 int dotenv_parse_alone(const char *text, struct sw_strmap *variables,
 		       struct dotenv_position *error_pos, struct sw_error *err) SW_MUST_CHECK;
+/** Like dotenv_parse_alone, for a file of keys: "$" and the backslash are ordinary characters. */
+int dotenv_parse_literally(const char *text, struct sw_strmap *variables,
+			   struct dotenv_position *error_pos, struct sw_error *err) SW_MUST_CHECK;
 
 /** Whether an env file could set a variable of this name. */
 bool dotenv_is_name(const char *name);

@@ -3,6 +3,7 @@
 
 #include "base/fs.h"
 #include "base/str.h"
+#include "cli/backup/credentials.h"
 #include "cli/backup/backup_file.h"
 #include "cli/backup/passphrase.h"
 #include "cli/client/context.h"
@@ -15,7 +16,7 @@
 
 #include <ctype.h>
 
-enum { MAX_DERIVED_NAME_LEN = 64, MAX_CREDENTIALS_BYTES = 64 * 1024 };
+enum { MAX_DERIVED_NAME_LEN = 64 };
 
 static char *name_after_host(const struct ssh *s)
 {
@@ -71,14 +72,13 @@ static char **add_file(char **words, const char *option, const char *text)
 static int add_target_files(const struct cli *cli, char ***words, struct sw_error *err)
 {
 	sw_automsg Pb__BackupTargetSpec *spec = NULL;
-	sw_auto(sw_buf) struct sw_buf credentials = SW_BUF_INIT(MAX_CREDENTIALS_BYTES);
 
 	if (init_read_target(cli, &spec, err) != 0)
 		return err->code;
-	for (size_t i = 0; i < spec->n_env; i++)
-		sw_buf_addf(&credentials, "%s\n", spec->env[i]);
+	sw_autofree char *credentials = credentials_format(spec);
+
 	*words = add_file(*words, "password-file", spec->password);
-	*words = add_file(*words, "credentials", sw_buf_str(&credentials));
+	*words = add_file(*words, "credentials", credentials);
 	*words = add_file(*words, "ssh-key", spec->ssh_key);
 	*words = add_file(*words, "known-hosts", spec->known_hosts);
 	return 0;

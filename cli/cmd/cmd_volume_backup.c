@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/credentials.h"
 #include "cli/backup/project_calls.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/names/offer.h"
@@ -16,7 +17,6 @@
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
-#include <ctype.h>
 #include <stdio.h>
 
 enum { FILE_MAX_BYTES = 32768 };
@@ -30,7 +30,7 @@ char *volume_format_time(int64_t time_ms, char out[32])
 /* ---- targets ---- */
 
 /* Reads the option's file, if it is given, without a byte order mark, CRs or space at its end. */
-static int read_option_file(const struct cli *cli, const char *option, char **field,
+static int read_option_file(const struct cli *cli, const char *option, char **ret,
 			    struct sw_error *err)
 {
 	const char *path = cli_option_value(cli, option);
@@ -50,45 +50,41 @@ static int read_option_file(const struct cli *cli, const char *option, char **fi
 	while (len > 0 && strchr(" \t\n", text[len - 1]) != NULL)
 		len--;
 	text[len] = 0;
-	msg_set_str(field, text + strspn(text, " \t\n")); /* as restic reads a password */
+	*ret = sw_strdup(text + strspn(text, " \t\n")); /* as restic reads a password */
 	return 0;
 }
 
 static int read_credentials(const struct cli *cli, Pb__BackupTargetSpec *spec, struct sw_error *err)
 {
-	sw_autofree char *text = sw_strdup("");
-	int rc = read_option_file(cli, "credentials", &text, err);
-	sw_autostrv char **lines = sw_strv_split(text, '\n');
+	sw_autofree char *text = NULL;
 
-	for (char **next = lines; *next != NULL; next++) {
-		const char *line = *next + strspn(*next, " \t"), *value;
-		size_t name_len, len;
+	if (read_option_file(cli, "credentials", &text, err) != 0)
+		return err->code;
+	if (text != NULL && credentials_parse(text, spec, err) != 0)
+		return sw_wrap(err, "--credentials");
+	return 0;
+}
 
-		line = sw_skip_prefix(line, "export ") ?: line;
-		name_len = strcspn(line, "= \t");
-		if (*line == 0 || *line == '#')
-			continue;
-		if ((value = strchr(line, '=')) == NULL)
-			return sw_fail(err, SW_EINVAL,
-				       "--credentials: line %zu: expected NAME=value",
-				       (size_t)(next - lines) + 1);
-		value += 1 + strspn(value + 1, " \t\"'");
-		len = strcspn(value, " \t\"'");
-		msg_add(&spec->env, &spec->n_env,
-			sw_asprintf("%.*s=%.*s", (int)name_len, line, (int)len, value));
-	}
+static int read_secret(const struct cli *cli, const char *option, char **field,
+		       struct sw_error *err)
+{
+	sw_autofree char *text = NULL;
+	int rc = read_option_file(cli, option, &text, err);
+
+	if (text != NULL)
+		msg_set_str(field, text);
 	return rc;
 }
 
 int backup_target_read_secrets(const struct cli *cli, Pb__BackupTargetSpec *spec,
 			       struct sw_error *err)
 {
-	int rc = read_option_file(cli, "password-file", &spec->password, err);
+	int rc = read_secret(cli, "password-file", &spec->password, err);
 
 	if (rc == 0)
-		rc = read_option_file(cli, "ssh-key", &spec->ssh_key, err);
+		rc = read_secret(cli, "ssh-key", &spec->ssh_key, err);
 	if (rc == 0)
-		rc = read_option_file(cli, "known-hosts", &spec->known_hosts, err);
+		rc = read_secret(cli, "known-hosts", &spec->known_hosts, err);
 	if (rc == 0)
 		rc = read_credentials(cli, spec, err);
 	return rc;
@@ -312,22 +308,6 @@ int cmd_volume_backups(struct cli *cli, struct sw_error *err)
 
 /* ---- restore ---- */
 
-/* A date without a time of day includes all of that day. */
-static int parse_limit(const char *at, int64_t *ret_ms, struct sw_error *err)
-{
-	const int date_len = (int)strlen("2026-12-28");
-	bool is_date = (int)strlen(at) >= date_len && at[4] == '-' && at[date_len] != 'T' &&
-		       !(at[date_len] == ' ' && isdigit((unsigned char)at[date_len + 1]));
-	sw_autofree char *day_end =
-		is_date ? sw_asprintf("%.*sT23:59:59%s", date_len, at, at + date_len) : NULL;
-
-	if (human_parse_time(at, sw_wall_ms(), ret_ms, err) != 0 ||
-	    (is_date && human_parse_time(day_end, 0, ret_ms, err) != 0))
-		return sw_wrap(err, "--at");
-	*ret_ms += 999;
-	return 0;
-}
-
 /* The list is in UTC, and --at may be in the local zone, so the limit is spelled out. */
 int volume_read_time_limit(const struct cli *cli, int64_t *ret_ms, struct sw_error *err)
 {
@@ -336,8 +316,8 @@ int volume_read_time_limit(const struct cli *cli, int64_t *ret_ms, struct sw_err
 	*ret_ms = INT64_MAX;
 	if (at == NULL)
 		return 0;
-	if (parse_limit(at, ret_ms, err) != 0)
-		return SW_EINVAL;
+	if (human_parse_inclusive_time(at, sw_wall_ms(), ret_ms, err) != 0)
+		return sw_wrap(err, "--at");
 	printf("Looking for the last backup up to %s.\n", utc_text(*ret_ms).text);
 	fflush(stdout);
 	return 0;

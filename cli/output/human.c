@@ -147,6 +147,13 @@ static const char *parse_fraction(const char *text, int64_t *ret_ms)
 }
 
 /* For the end of a span, the fields that the text leaves out have their highest values. */
+/* Which moment of a day, a minute or a second is meant. */
+enum edge {
+	EDGE_START,
+	EDGE_END_UNLESS_DOCKERS, /* the forms that Docker takes for instants remain so */
+	EDGE_END,
+};
+
 static struct tm default_time_of_day(bool is_end)
 {
 	return is_end ? (struct tm){.tm_hour = 23, .tm_min = 59, .tm_sec = 59, .tm_isdst = -1}
@@ -161,8 +168,9 @@ static bool day_exists(const struct tm *date)
 	return tm.tm_mday == date->tm_mday;
 }
 
-static bool parse_date(const char *text, bool is_end, int64_t *ret_ms)
+static bool parse_date(const char *text, enum edge edge, int64_t *ret_ms)
 {
+	bool is_end = edge != EDGE_START;
 	struct tm tm = default_time_of_day(is_end);
 	const char *rest = strptime(text, "%Y-%m-%d", &tm);
 	bool has_t = rest != NULL && *rest == 'T';
@@ -175,10 +183,11 @@ static bool parse_date(const char *text, bool is_end, int64_t *ret_ms)
 		rest = strptime(rest, ":%S", &tm);
 	if (rest == NULL || !day_exists(&tm))
 		return false;
-	if (is_end && (has_t || (*rest != 0 && !sw_streq(rest, " UTC"))))
-		return parse_date(text, false, ret_ms); /* an instant, as in Docker */
+	if (edge == EDGE_END_UNLESS_DOCKERS && (has_t || (*rest != 0 && !sw_streq(rest, " UTC"))))
+		return parse_date(text, EDGE_START, ret_ms); /* an instant, as in Docker */
 	rest = parse_fraction(rest, ret_ms);
-	*ret_ms += is_end ? 999 : 0;
+	if (is_end)
+		*ret_ms = 999;
 	if (*rest == 0) {
 		*ret_ms += (int64_t)mktime(&tm) * 1000;
 		return true;
@@ -190,7 +199,7 @@ static bool parse_date(const char *text, bool is_end, int64_t *ret_ms)
 }
 
 /* Parses "Dec 31 14:44:39", which `top` prints. It means the last such day. */
-static bool parse_date_without_year(const char *text, int64_t now_ms, bool is_end, int64_t *ret_ms)
+static bool parse_date_without_year(const char *text, int64_t now_ms, enum edge edge, int64_t *ret_ms)
 {
 	time_t now = (time_t)(now_ms / 1000);
 	struct tm tm = {0}, today = {0};
@@ -204,7 +213,7 @@ static bool parse_date_without_year(const char *text, int64_t now_ms, bool is_en
 	sw_autofree char *date = sw_asprintf("%d-%02d-%02d%s", 1900 + today.tm_year - is_last_year,
 					     tm.tm_mon + 1, tm.tm_mday, rest);
 
-	return parse_date(date, is_end, ret_ms);
+	return parse_date(date, edge, ret_ms);
 }
 
 /*
@@ -263,16 +272,16 @@ static bool parse_recent_time(const char *text, int64_t now_ms, bool is_end, int
 	return true;
 }
 
-static int parse_time(const char *text, int64_t now_ms, bool is_end, int64_t *ret_ms,
+static int parse_time(const char *text, int64_t now_ms, enum edge edge, int64_t *ret_ms,
 		      struct sw_error *err)
 {
 	int64_t ago_ms = 0, ms;
 
 	if (sw_streq(text, "now") || unit_parse_age(text, &ago_ms))
 		*ret_ms = now_ms - ago_ms;
-	else if (parse_unix_time(text, &ms) || parse_date(text, is_end, &ms) ||
-		 parse_date_without_year(text, now_ms, is_end, &ms) ||
-		 parse_recent_time(text, now_ms, is_end, &ms))
+	else if (parse_unix_time(text, &ms) || parse_date(text, edge, &ms) ||
+		 parse_date_without_year(text, now_ms, edge, &ms) ||
+		 parse_recent_time(text, now_ms, edge != EDGE_START, &ms))
 		*ret_ms = ms;
 	else
 		return sw_fail(err, SW_EINVAL,
@@ -284,12 +293,23 @@ static int parse_time(const char *text, int64_t now_ms, bool is_end, int64_t *re
 
 int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
 {
-	return parse_time(text, now_ms, false, ret_ms, err);
+	return parse_time(text, now_ms, EDGE_START, ret_ms, err);
 }
 
 int human_parse_end_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
 {
-	return parse_time(text, now_ms, true, ret_ms, err);
+	return parse_time(text, now_ms, EDGE_END_UNLESS_DOCKERS, ret_ms, err);
+}
+
+int human_parse_inclusive_time(const char *text, int64_t now_ms, int64_t *ret_ms,
+			       struct sw_error *err)
+{
+	int rc = parse_time(text, now_ms, EDGE_END, ret_ms, err);
+
+	/* A duration or a Unix time includes all of its second too. */
+	if (rc == 0 && *ret_ms >= 0)
+		*ret_ms += 999 - *ret_ms % 1000;
+	return rc;
 }
 
 bool human_time_implies_yesterday(const char *text, int64_t now_ms)

@@ -38,5 +38,8 @@ int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms,
  */
 int human_parse_end_time(const char *text, int64_t now_ms, int64_t *ret_ms,
 			 struct sw_error *err) SW_MUST_CHECK;
+/** Like human_parse_end_time without its exceptions, for an option that Docker does not have. */
+int human_parse_inclusive_time(const char *text, int64_t now_ms, int64_t *ret_ms,
+			       struct sw_error *err) SW_MUST_CHECK;
 /** Whether the text is a time without a day, and that time has not yet come today. */
 bool human_time_implies_yesterday(const char *text, int64_t now_ms);
