@@ -147,6 +147,15 @@ bool wait_scope_is_pending(struct wait_scope *scope, uint64_t service_id)
 	return !p.condition.has_converged && !p.condition.failure.is_present;
 }
 
+/* The leader sends the snapshot, so what that lacks is not going to come. A stack may well be empty. */
+static bool has_lost_named_services(const struct wait_scope *scope)
+{
+	bool names_services = scope->service_id != 0 || sw_strv_len(scope->names) > 0;
+
+	return names_services && ordered_map_count(&scope->known) == 0 &&
+	       ordered_map_count(&scope->watch->services) == 0;
+}
+
 bool wait_scope_look(struct wait_scope *scope, uint64_t began_ms)
 {
 	const struct ordered_map *services = &scope->watch->services;
@@ -162,9 +171,10 @@ bool wait_scope_look(struct wait_scope *scope, uint64_t began_ms)
 	     ordered_map_next(&it) != NULL;)
 		if (wait_scope_is_pending(scope, it.key.first) && scope->pending_id == 0)
 			scope->pending_id = it.key.first;
-	return scope->overtaken != NULL ||
-	       (scope->pending_id == 0 &&
-		ordered_map_count(&scope->known) + ordered_map_count(services) > 0);
+	if (scope->overtaken == NULL && has_lost_named_services(scope))
+		scope->overtaken = sw_strdup(
+			"another command has removed the service before this change converged");
+	return scope->overtaken != NULL || scope->pending_id == 0;
 }
 
 void wait_scope_fini(struct wait_scope *scope)
