@@ -1,6 +1,7 @@
 #include "proto/volume_group.h"
 
 #include "base/buf.h"
+#include "base/digest.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
@@ -43,6 +44,26 @@ const Pb__GroupBackup *group_backup(const Pb__VolumeGroup *g)
 	static const Pb__GroupBackup none = PB__GROUP_BACKUP__INIT;
 
 	return g->backup ?: &none;
+}
+
+bool group_find_backup_result(const Pb__VolumeGroup *g, uint64_t run, Pb__BackupResult *ret)
+{
+	const Pb__GroupBackup *b = group_backup(g);
+
+	for (size_t i = 0; i < b->n_results; i++) {
+		if (b->results[i]->run == run) {
+			*ret = *b->results[i];
+			return true;
+		}
+	}
+	*ret = (Pb__BackupResult)PB__BACKUP_RESULT__INIT;
+	ret->run = b->run;
+	ret->target = b->target;
+	ret->error = b->error;
+	ret->snapshot = b->snapshot;
+	ret->instant_ms = b->instant_ms;
+	ret->joint = b->joint;
+	return b->run == run && !b->is_running;
 }
 
 const Pb__VolumePolicy *group_policy(const Pb__VolumeGroup *g)
@@ -304,6 +325,24 @@ char *key_decode(const char *key)
 char *member_key(const char *name)
 {
 	return key_encode(sw_skip_prefix(name, PROJECTS_DIR "/") ?: name);
+}
+
+/* A directory's key also names files that are written as KEY.tmp first. A volume's always fits. */
+char *member_file_name(const char *name)
+{
+	enum { KEY_MAX_BYTES = 255 - (sizeof ".tmp" - 1), SHOWN_BYTES = 120 };
+	sw_autofree char *key = member_key(name);
+	char digest[SW_SHA256_HEX_SIZE];
+
+	if (*name != '/' || strlen(key) <= KEY_MAX_BYTES)
+		return take_ptr(&key);
+	return sw_asprintf("%.*s~%s", SHOWN_BYTES, key, sw_sha256_hex(key, strlen(key), digest));
+}
+
+/* key_encode leaves no tilde. */
+bool member_file_name_is_key(const char *file_name)
+{
+	return strchr(file_name, '~') == NULL;
 }
 
 /* Only a directory's name has a character that needs encoding. */

@@ -23,6 +23,8 @@ const Pb__GroupBackup *group_backup(const Pb__VolumeGroup *g);
 const Pb__VolumePolicy *group_policy(const Pb__VolumeGroup *g);
 
 Pb__GroupMirror *group_find_mirror(const Pb__VolumeGroup *g, uint64_t node_id);
+/** Whether the run has ended, and its result is still known. *ret then points into `g`. */
+bool group_find_backup_result(const Pb__VolumeGroup *g, uint64_t run, Pb__BackupResult *ret);
 const Pb__GroupMirror *group_find_standby(const Pb__VolumeGroup *g);
 /** Returns the member that is `name`, or the directory that contains it. */
 const Pb__GroupMember *group_find_member(const Pb__VolumeGroup *g, const char *name);
@@ -72,8 +74,11 @@ char *member_parse_name(const char *text);
  * caller frees it.
  */
 char *member_aside_prefix(const char *name);
-/** Returns the name as one file name, or as a part of a tag. The caller frees it. */
+/** Returns the name as a part of a tag. The caller frees it. */
 char *member_key(const char *name);
+/** Returns the key or, if that is too long for a file, its start and a digest. The caller frees it. */
+char *member_file_name(const char *name);
+bool member_file_name_is_key(const char *file_name);
 /** The reverse of member_key. The caller frees the result. */
 char *member_of_key(const char *key);
 /** Percent-encodes all but letters, digits and "_.-". The caller frees the result. */

@@ -18,6 +18,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -43,7 +44,7 @@ static const char *root_of(const struct copies *c, const char *member)
 
 char *copies_side_dir(const struct copies *c, const char *area, const char *member)
 {
-	sw_autofree char *key = member_key(member);
+	sw_autofree char *key = member_file_name(member);
 
 	return sw_asprintf("%s/%s/%s", root_of(c, member), area, key);
 }
@@ -185,6 +186,34 @@ static int sync_parent(const char *path, struct sw_error *err)
 	return fd < 0 || fsync(fd) != 0 ? sw_fail_sys(err, errno, "can't sync %s", dir) : 0;
 }
 
+/* The note is a symbolic link, because that is made in one step. Nothing follows it. */
+int copies_note_name(const struct copies *c, const char *member, struct sw_error *err)
+{
+	sw_autofree char *file_name = member_file_name(member);
+	sw_autofree char *dir = sw_asprintf("%s/" AREA_NAMES, c->projects_dir);
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, file_name);
+
+	if (member_file_name_is_key(file_name))
+		return 0;
+	if (sw_mkdir_p_durable(dir, 0700, err) != 0)
+		return SW_EIO;
+	if (symlink(below_projects(member), path) == 0)
+		return sync_parent(path, err);
+	return errno == EEXIST ? 0 : sw_fail_sys(err, errno, "can't create %s", path);
+}
+
+char *copies_find_name(const struct copies *c, const char *file_name)
+{
+	sw_autofree char *path = sw_asprintf("%s/" AREA_NAMES "/%s", c->projects_dir, file_name);
+	char name[PATH_MAX];
+
+	if (member_file_name_is_key(file_name))
+		return member_of_key(file_name);
+	ssize_t n = readlink(path, name, sizeof name);
+
+	return n > 0 ? sw_asprintf(PROJECTS_DIR "/%.*s", (int)n, name) : NULL;
+}
+
 int copies_remove_file(const char *path, struct sw_error *err)
 {
 	if (unlink(path) == 0)
@@ -246,7 +275,7 @@ int copies_write_stamp(const struct copies *c, const char *member, const Pb__Cop
 {
 	sw_autofree char *path = stamp_path(c, member);
 
-	return copies_write_message(path, &stamp->base, err);
+	return copies_note_name(c, member, err) ?: copies_write_message(path, &stamp->base, err);
 }
 
 uint64_t copies_disk_of(const struct copies *c, const char *member)

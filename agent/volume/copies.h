@@ -10,6 +10,7 @@
 #include "runtime/volume/volume.h"
 
 #define AREA_MARKS     ".marks"
+#define AREA_NAMES     ".names"
 #define AREA_STAMPS    ".epochs"
 #define AREA_TRASH     ".trash"
 #define AREA_MIRRORS   ".mirrors"
@@ -107,3 +108,9 @@ int copies_write_message(const char *path, const ProtobufCMessage *m,
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Removes a file, if it exists, and syncs its directory. */
 int copies_remove_file(const char *path, struct sw_error *err) SW_MUST_CHECK;
+
+/** Call this before the member gets a mark, a stamp or a mirror, whose file name may not tell its name. */
+int copies_note_name(const struct copies *c, const char *member,
+		     struct sw_error *err) SW_MUST_CHECK;
+/** Returns the member that has this file name in an area, or NULL. The caller frees it. */
+char *copies_find_name(const struct copies *c, const char *file_name);

@@ -53,7 +53,7 @@ struct work {
 
 static char *path_on_disk(const struct work *k, const char *name)
 {
-	sw_autofree char *key = member_key(name);
+	sw_autofree char *key = member_file_name(name);
 
 	return sw_asprintf("%s/%s", k->root, key);
 }

@@ -40,7 +40,7 @@ bool holdings_mark(const struct copies *c, const char *name, enum holding_mark m
 	if (*name != '/' ||
 	    (sw_path_exists(path) && (mark == MARK_KNOWN || is_marked_written(path) == is_written)))
 		return true;
-	return sw_mkdir_p_durable(dir, 0700, NULL) == 0 &&
+	return copies_note_name(c, name, NULL) == 0 && sw_mkdir_p_durable(dir, 0700, NULL) == 0 &&
 	       sw_write_file(path, "written\n", is_written ? strlen("written\n") : 0, 0600, NULL) ==
 		       0;
 }
@@ -73,9 +73,9 @@ static void add_directories_of_area(const struct copies *c, const char *area,
 
 	sw_list_dir(AT_FDCWD, path, SIZE_MAX, &entries);
 	for (char **entry = entries; *entry != NULL; entry++) {
-		sw_autofree char *name = member_of_key(*entry);
+		sw_autofree char *name = copies_find_name(c, *entry);
 
-		if (*name == '/' && member_name_is_valid(name) &&
+		if (name != NULL && *name == '/' && member_name_is_valid(name) &&
 		    sw_strmap_set(names, name, names) == NULL)
 			add_kept(c, name, names);
 	}

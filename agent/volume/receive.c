@@ -384,6 +384,8 @@ static int open_sink(struct receiver *r, size_t i, struct sw_error *err)
 	sink->dir =
 		copies_side_dir(&r->job->duties->copies, is_restore ? AREA_RESTORED : AREA_MIRRORS,
 				r->group->members[i]->name);
+	if ((rc = copies_note_name(&r->job->duties->copies, r->group->members[i]->name, err)) != 0)
+		return rc;
 	if ((rc = copies_read_state(sink->dir, &state, err)) != 0) {
 		r->job->must_settle = true;
 		return rc;

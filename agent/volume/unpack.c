@@ -55,8 +55,8 @@ static const char *name_in(const json_t *snapshot, const char *member)
 /* Returns where the snapshot has the member, or NULL. The state directory may have been another. */
 static const char *find_path(const json_t *snapshot, const Pb__GroupMember *m)
 {
-	sw_autofree char *key =
-		member_key(*m->restored_from != 0 ? m->restored_from : name_in(snapshot, m->name));
+	sw_autofree char *key = member_file_name(
+		*m->restored_from != 0 ? m->restored_from : name_in(snapshot, m->name));
 	sw_autofree char *suffix = sw_asprintf("/" AREA_MIRRORS "/%s/_data", key);
 	const json_t *paths = json_object_get(snapshot, "paths");
 

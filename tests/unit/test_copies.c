@@ -15,12 +15,15 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #define DIRECTORY PROJECTS_DIR "/shop/files/data"
+/* Its key has more bytes than a file name may have. */
+#define LONG_DIRECTORY PROJECTS_DIR "/shop/files/загрузки пользователей и их документы за год"
 
 enum { SELF = 1, OTHER = 2, LINEAGE = 77 };
 
@@ -102,6 +105,7 @@ static void put_side(const char *area, const char *text, int64_t instant_ms)
 			 *data = sw_asprintf("%s/_data", dir);
 	Pb__CopyState state = PB__COPY_STATE__INIT;
 
+	assert_int_equal(copies_note_name(&copies, member->name, NULL), 0);
 	put_file(data, text);
 	state.lineage = LINEAGE;
 	state.epoch = member->epoch;
@@ -441,10 +445,29 @@ static void data_with_an_unreadable_stamp_is_left_alone_and_reported(void **stat
 	assert_true(holdings_has_data(&copies, member->name));
 }
 
+static void a_key_that_fits_stays_the_file_name(void **state)
+{
+	char name[512];
+
+	(void)state;
+	/* The key has "shop%2Ffiles%2F" before the digits. */
+	for (int n_bytes = 250; n_bytes <= 256; n_bytes++) {
+		snprintf(name, sizeof name, PROJECTS_DIR "/shop/files/%0*d", n_bytes - 15, 7);
+		sw_autofree char *key = member_key(name), *file_name = member_file_name(name);
+
+		assert_int_equal(strlen(key), n_bytes);
+		assert_int_equal(sw_streq(key, file_name), n_bytes <= 251);
+		assert_true(holdings_mark(&copies, name, MARK_WRITTEN));
+		sw_autofree char *found = copies_find_name(&copies, file_name);
+
+		assert_string_equal(found, name);
+	}
+}
+
 int main(void)
 {
 #define FOR(name, f) cmocka_unit_test_prestate_setup_teardown(f, set_up, tear_down, (char *)(name))
-#define FOR_BOTH(f)  FOR("db", f), FOR(DIRECTORY, f)
+#define FOR_BOTH(f)  FOR("db", f), FOR(DIRECTORY, f), FOR(LONG_DIRECTORY, f)
 	const struct CMUnitTest tests[] = {
 		FOR_BOTH(a_restore_keeps_what_it_replaces_and_can_be_undone),
 		FOR_BOTH(nothing_is_put_aside_for_a_copy_that_is_not_there),
@@ -457,6 +480,7 @@ int main(void)
 		FOR_BOTH(the_inventory_has_stamps_and_kept_data),
 		FOR_BOTH(a_mirror_with_an_unreadable_state_is_never_deleted),
 		FOR_BOTH(data_with_an_unreadable_stamp_is_left_alone_and_reported),
+		FOR(DIRECTORY, a_key_that_fits_stays_the_file_name),
 		FOR(DIRECTORY, what_a_project_sent_is_no_data),
 		FOR(DIRECTORY, a_directory_is_removed_unless_a_container_uses_it),
 		FOR(DIRECTORY, a_removal_follows_no_link_and_leaves_the_stacks_directory),
