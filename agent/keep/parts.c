@@ -16,18 +16,30 @@
 
 enum { STALL_MAX_MS = 15 * 60 * 1000, MESSAGE_MAX_BYTES = 32 << 20 };
 
-/* `r` has the members that concern input and output. */
-static int run(const struct keep_call *call, struct restic r, char *const *args,
-	       uint64_t timeout_ms, char **ret_output, struct sw_error *err)
+/* The caller frees the result. */
+static char *work_dir_of(const struct keep_call *call)
 {
-	sw_autofree char *work_dir = sw_asprintf("%s/restic", call->env->images->state_dir);
+	return sw_asprintf("%s/restic", call->env->images->state_dir);
+}
 
+/* `r` has the members that concern input and output. */
+static struct restic complete(const struct keep_call *call, struct restic r, const char *work_dir)
+{
 	r.worker = call->worker;
 	r.target = call->target;
 	r.run_dir = call->env->images->run_dir;
 	r.work_dir = work_dir;
 	/* An exchange uses up its socket, so its caller begins again, after await_retry. */
 	r.patience_ms = r.exchange == NULL ? SW_OUTAGE_PATIENCE_MS : 0;
+	return r;
+}
+
+static int run(const struct keep_call *call, struct restic r, char *const *args,
+	       uint64_t timeout_ms, char **ret_output, struct sw_error *err)
+{
+	sw_autofree char *work_dir = work_dir_of(call);
+
+	r = complete(call, r, work_dir);
 	return repository_run(&r, args, timeout_ms, ret_output, err);
 }
 
@@ -95,16 +107,17 @@ static int read_list(struct keep_call *call, bool includes_data, struct sw_error
 
 int keep_list_parts(struct keep_call *call, bool will_write, struct sw_error *err)
 {
-	static char *const unlock[] = {"unlock", "--quiet", NULL};
 	static char *const greet[] = {"cat", "--no-lock", "config", NULL};
+	sw_autofree char *work_dir = work_dir_of(call);
+	const struct restic r = complete(call, (struct restic){0}, work_dir);
 
 	if (call->target == NULL)
 		return sw_fail(err, SW_EINVAL, "the request names no target");
 	/* The list may take long, so a quick command shows first whether the target answers. */
-	if (run(call, (struct restic){0}, will_write ? unlock : greet, RESTIC_CONTACT_MS, NULL,
-		err) != 0)
-		return err->code;
-	return read_list(call, /* includes_data */ will_write, err);
+	int rc = will_write ? repository_unlock(&r, err)
+			    : repository_run(&r, greet, RESTIC_CONTACT_MS, NULL, err);
+
+	return rc ?: read_list(call, /* includes_data */ will_write, err);
 }
 
 /* ---- a part's content passes through a socket ---- */
@@ -243,13 +256,12 @@ int keep_write_part(struct keep_call *call, const struct kept_part *part, keep_s
 int keep_remove_parts(struct keep_call *call, char *const *snapshots, bool frees_room,
 		      struct sw_error *err)
 {
-	enum { BATCH_MAX = 5000 }; /* the others go next time */
-	sw_autostrv char **args =
-		sw_strv_split(frees_room ? "forget --quiet --prune --" : "forget --quiet --", ' ');
+	sw_autofree char *work_dir = work_dir_of(call);
+	const struct restic r = complete(call, (struct restic){0}, work_dir);
 
-	for (size_t i = 0; snapshots[i] != NULL && i < BATCH_MAX; i++)
-		args = sw_strv_add(args, snapshots[i]);
-	return run(call, (struct restic){0}, args, WORK_TIMEOUT_MS, NULL, err);
+	if (repository_forget(&r, snapshots, err) != 0)
+		return err->code;
+	return frees_room ? repository_prune(&r, /* may_repack */ true, err) : 0;
 }
 
 /* ---- reading ---- */

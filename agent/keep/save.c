@@ -4,6 +4,7 @@
  */
 #include "agent/keep/internal.h"
 
+#include "agent/volume/restic_complaint.h"
 #include "base/assert.h"
 #include "base/fs.h"
 #include "base/log.h"
@@ -163,7 +164,8 @@ static void remove_expired(const struct save *save)
 
 	if (sw_strv_len(expired) < (save->terms->is_daily ? 1 : EXPIRED_MIN))
 		return;
-	if (keep_remove_parts(save->call, expired, has_bulk, &err) != 0)
+	if (keep_remove_parts(save->call, expired, has_bulk, &err) != 0 &&
+	    !restic_could_not_delete(&err))
 		sw_warn("can't remove old states and releases from a backup target", SW_ERR(&err));
 }
 

@@ -321,8 +321,7 @@ static int contact_target(struct leader *l, struct sw_error *err)
 	/* An attempt that was given up may have left a snapshot all the same. */
 	backup_history_fini(&l->history);
 	l->history = (struct backup_history){0};
-	return repository_run(&l->restic, RESTIC_ARGS("unlock", "--quiet"), RESTIC_CONTACT_MS, NULL,
-			      err)
+	return repository_unlock(&l->restic, err)
 		       ?: repository_read_history(&l->restic, filters, WORK_TIMEOUT_MS, &l->history,
 						  err);
 }
@@ -512,7 +511,10 @@ static void tidy_target(struct leader *l)
 	if (is_scheduled && !is_damaged) {
 		sw_autostrv char **ids = list_expired(l);
 
-		rc = repository_forget(&l->restic, ids, &warning);
+		if (sw_strv_len(ids) > 0) {
+			rc = repository_forget(&l->restic, ids, &warning);
+			rc = repository_note_deleting(rc, &warning, run->outcome);
+		}
 	}
 	rc = repository_maintain(&l->restic, is_scheduled, is_damaged, run->outcome, &warning)
 		     ?: rc;

@@ -1,6 +1,7 @@
 #include "agent/volume/repository.h"
 
 #include "agent/volume/internal.h"
+#include "agent/volume/restic_complaint.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/id.h"
@@ -72,8 +73,9 @@ int repository_run(const struct restic *r, char *const *args, uint64_t timeout_m
 void repository_add_filter(char ***filters, const char *member)
 {
 	sw_autofree char *key = member_key(member);
+	sw_autofree char *filter = sw_asprintf("--tag=volume=%s", key);
 
-	restic_add_arg(filters, "--tag=volume=%s", key);
+	*filters = sw_strv_add(*filters, filter);
 }
 
 int repository_list(const struct restic *r, char *const *filters, uint64_t timeout_ms, json_t **ret,
@@ -118,21 +120,108 @@ int repository_read_history(const struct restic *r, char *const *filters, uint64
 
 /* ---- tidying ---- */
 
-/* restic's own policies go by the dates alone, so it is given the IDs. */
+static int unlock(const struct restic *r, struct sw_error *err)
+{
+	return repository_run(r, RESTIC_ARGS("unlock", "--quiet"), RESTIC_CONTACT_MS, NULL, err);
+}
+
+int repository_unlock(const struct restic *r, struct sw_error *err)
+{
+	struct sw_error why;
+
+	if (unlock(r, &why) == 0 || restic_could_not_delete(&why))
+		return 0;
+	*err = why;
+	return why.code;
+}
+
+/* A key that may not even delete locks leaves one behind with each backup, so it never gets this one. */
+static int run_with_sole_lock(const struct restic *r, char *const *args, struct sw_error *err)
+{
+	int rc = repository_run(r, args, WORK_TIMEOUT_MS, NULL, err);
+	struct sw_error why;
+
+	/* After a refusal, restic was stopped, and may have left its lock. */
+	if (rc != SW_ECONFLICT && (rc == 0 || !restic_could_not_delete(err)))
+		return rc;
+	return unlock(r, &why) != 0 && restic_could_not_delete(&why) ? restic_fail_to_delete(err)
+								     : rc;
+}
+
+/* An ID may be abbreviated. */
+static int count_remaining(const struct restic *r, char *const *ids, size_t *ret,
+			   struct sw_error *err)
+{
+	sw_autofree char *listed = NULL;
+
+	if (repository_run(r, RESTIC_ARGS("list", "snapshots", "--quiet", "--no-lock"),
+			   WORK_TIMEOUT_MS, &listed, err) != 0)
+		return err->code;
+	sw_autofree char *lines = sw_asprintf("\n%s", listed);
+
+	*ret = 0;
+	for (; *ids != NULL; ids++) {
+		sw_autofree char *line = sw_asprintf("\n%s", *ids);
+
+		*ret += strstr(lines, line) != NULL;
+	}
+	return 0;
+}
+
+/*
+ * restic's own policies go by the dates alone, so it is given the IDs. Before 0.19, it may exit with 0
+ * although it has removed nothing, so the result is read back.
+ */
 int repository_forget(const struct restic *r, char *const *ids, struct sw_error *err)
 {
 	enum { IDS_AT_ONCE = 1000 };
-	size_t n_ids = sw_strv_len(ids);
-	int rc = 0;
+	size_t n_ids = sw_strv_len(ids), n_remaining = 0;
 
-	for (size_t first = 0; rc == 0 && first < n_ids; first += IDS_AT_ONCE) {
+	for (size_t first = 0; first < n_ids; first += IDS_AT_ONCE) {
 		sw_autostrv char **args = sw_strv_split("forget --quiet --", ' ');
 
 		for (size_t i = first; i < n_ids && i < first + IDS_AT_ONCE; i++)
 			args = sw_strv_add(args, ids[i]);
-		rc = repository_run(r, args, WORK_TIMEOUT_MS, NULL, err);
+		if (run_with_sole_lock(r, args, err) != 0)
+			return err->code;
 	}
-	return rc;
+	if (n_ids > 0 && count_remaining(r, ids, &n_remaining, err) != 0)
+		return err->code;
+	if (n_remaining == 0)
+		return 0;
+	if (n_remaining == n_ids)
+		return restic_fail_to_delete(err);
+	return sw_fail(err, SW_EPRECOND, "%zu of %zu old snapshots are still in the target",
+		       n_remaining, n_ids);
+}
+
+int repository_prune(const struct restic *r, bool may_repack, struct sw_error *err)
+{
+	return run_with_sole_lock(
+		r, RESTIC_ARGS("prune", "--quiet", may_repack ? NULL : "--max-repack-size=0"), err);
+}
+
+int repository_note_deleting(int rc, const struct sw_error *err, Pb__GroupBackup *outcome)
+{
+	if (rc == 0)
+		outcome->deleting = PB__DELETING__DELETING_WORKED;
+	if (rc == 0 || !restic_could_not_delete(err))
+		return rc;
+	outcome->deleting = PB__DELETING__DELETING_REFUSED;
+	return 0;
+}
+
+/* Where nothing can be deleted, nothing vanishes during the check either, so it needs no lock. */
+static int check(const struct restic *r, char *extent, Pb__GroupBackup *outcome,
+		 struct sw_error *err)
+{
+	int rc = run_with_sole_lock(r, RESTIC_ARGS("check", "--quiet", extent), err);
+
+	if (rc == 0 || !restic_could_not_delete(err))
+		return rc;
+	outcome->deleting = PB__DELETING__DELETING_REFUSED;
+	return repository_run(r, RESTIC_ARGS("check", "--quiet", "--no-lock", extent),
+			      WORK_TIMEOUT_MS, NULL, err);
 }
 
 static int write_marker(const char *path, uint64_t n_checks, struct sw_error *err)
@@ -171,7 +260,7 @@ int repository_maintain(const struct restic *r, bool is_scheduled, bool is_damag
 					    : sw_asprintf("--read-data-subset=%d/%d",
 							  (int)(n_checks % BACKUP_CHECK_PARTS) + 1,
 							  BACKUP_CHECK_PARTS);
-	rc = repository_run(r, RESTIC_ARGS("check", "--quiet", option), WORK_TIMEOUT_MS, NULL, err);
+	rc = check(r, option, outcome, err);
 	if (rc == SW_ECORRUPT) {
 		outcome->check = PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE;
 		/* Until the managers know, the same check stays due: the report may get lost. */
@@ -184,6 +273,9 @@ int repository_maintain(const struct restic *r, bool is_scheduled, bool is_damag
 						    : PB__REPOSITORY_CHECK__CHECK_PART_PASSED;
 	if (!is_scheduled)
 		return 0;
-	rc = repository_run(r, RESTIC_ARGS("prune", "--quiet"), WORK_TIMEOUT_MS, NULL, err);
+	/* Pruning would only add files. That it succeeds proves nothing, as it may have had no work. */
+	if (outcome->deleting != PB__DELETING__DELETING_REFUSED &&
+	    (rc = repository_prune(r, /* may_repack */ true, err)) != 0)
+		rc = repository_note_deleting(rc, err, outcome);
 	return rc ?: write_marker(marker, n_checks + 1, err);
 }

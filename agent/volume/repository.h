@@ -36,8 +36,17 @@ int repository_list(const struct restic *r, char *const *filters, uint64_t timeo
 int repository_read_history(const struct restic *r, char *const *filters, uint64_t timeout_ms,
 			    struct backup_history *ret, struct sw_error *err) SW_MUST_CHECK;
 
-/** `ids` is a string vector, or NULL. */
+/** Removes the locks of programs that have died, if the key may do that. */
+int repository_unlock(const struct restic *r, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * `ids` is a string vector, or NULL. Succeeds only if they are all gone. restic_could_not_delete tells
+ * a refusal from other failures, also for the next function.
+ */
 int repository_forget(const struct restic *r, char *const *ids, struct sw_error *err) SW_MUST_CHECK;
+/** Frees the room that no snapshot needs. */
+int repository_prune(const struct restic *r, bool may_repack, struct sw_error *err) SW_MUST_CHECK;
+/** Records the result of an attempt to delete. Returns `rc`, or 0 for a refusal, which is no fault. */
+int repository_note_deleting(int rc, const struct sw_error *err, Pb__GroupBackup *outcome);
 /** Checks and prunes the repository if that is due, and sets `outcome->check`. */
 int repository_maintain(const struct restic *r, bool is_scheduled, bool is_damaged,
 			Pb__GroupBackup *outcome, struct sw_error *err) SW_MUST_CHECK;

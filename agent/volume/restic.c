@@ -16,6 +16,8 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 
 #define SSH_LOG "ssh.log"
 
@@ -73,16 +75,26 @@ static int add_ssh_command(const struct restic *r, const char *dir, char ***argv
 					       strlen(r->target->known_hosts), 0600, err);
 }
 
+/* The caller frees the result. */
+static char *read_complaint(int fd)
+{
+	struct stat st;
+	size_t size = fstat(fd, &st) == 0 ? MIN((size_t)st.st_size, COMPLAINT_MAX_BYTES) : 0;
+	char *text = sw_alloc(size + 1);
+	ssize_t n = pread(fd, text, size, 0);
+
+	text[n > 0 ? n : 0] = 0;
+	return text;
+}
+
 /* `status` is -1 after a timeout. */
 static int fail_with_complaint(int fd, const char *dir, const char *command, int status,
 			       struct sw_error *err)
 {
-	sw_autofree char *text = sw_alloc(COMPLAINT_MAX_BYTES);
+	sw_autofree char *text = read_complaint(fd);
 	sw_autofree char *ssh_log = sw_asprintf("%s/" SSH_LOG, dir);
 	sw_autofree char *ssh_text = NULL;
-	ssize_t n = pread(fd, text, COMPLAINT_MAX_BYTES - 1, 0);
 
-	text[n > 0 ? n : 0] = 0;
 	/* Only an SFTP target has this file. */
 	(void)!sw_read_file(ssh_log, COMPLAINT_MAX_BYTES, &ssh_text, NULL, NULL);
 	sw_autofree char *complaint = sw_asprintf("%s\n%s", ssh_text ?: "", text);
@@ -119,8 +131,22 @@ static void note_progress(const struct restic *r, pid_t pid)
 
 struct supervision {
 	const struct restic *restic;
+	const char *command;
+	int errors_fd;
+	size_t n_judged; /* bytes of the complaint */
 	struct progress progress;
 };
+
+/* restic repeats even a request that was refused, for up to 15 minutes. */
+static bool is_retrying_in_vain(struct supervision *s)
+{
+	sw_autofree char *complaint = read_complaint(s->errors_fd);
+	bool has_news = strlen(complaint) > s->n_judged;
+
+	s->n_judged = strlen(complaint);
+	return has_news && strstr(complaint, "retrying after") != NULL &&
+	       restic_complaint_is_final(s->command, complaint);
+}
 
 static int restic_on_tick(struct sw_run *run, struct sw_error *err)
 {
@@ -134,6 +160,9 @@ static int restic_on_tick(struct sw_run *run, struct sw_error *err)
 		r->meanwhile(r);
 	if (run->is_stopping)
 		return 0;
+	if (is_retrying_in_vain(s))
+		return sw_fail(err, SW_ETIMEOUT,
+			       "restic was refused"); /* its complaint is judged */
 	if (r->n_bytes != NULL)
 		note_progress(r, run->pid);
 	if (r->output_dir != NULL && sw_disk_room_in(r->output_dir) == 0)
@@ -153,7 +182,8 @@ static int spawn_and_wait(const struct restic *r, char *const *argv, const int *
 	int input_fd = r->input_fd ?: fds[INPUT_FD];
 	int output_fd = r->output_fd ?: fds[OUTPUT_FD];
 	const int given[N_FDS] = {input_fd, output_fd, fds[ERRORS_FD], fds[ENV_FD]};
-	struct supervision supervision = {.restic = r};
+	struct supervision supervision = {
+		.restic = r, .command = command, .errors_fd = fds[ERRORS_FD]};
 	struct sw_run run = {.argv = argv,
 			     .name = "restic",
 			     .fds = given,

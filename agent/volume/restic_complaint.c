@@ -6,7 +6,9 @@
 #include "base/outside.h"
 #include "base/str.h"
 
-enum { EXIT_LOCKED = 11, EXIT_WRONG_PASSWORD = 12 };
+#include <errno.h>
+
+enum { EXIT_NO_REPOSITORY = 10, EXIT_LOCKED = 11, EXIT_WRONG_PASSWORD = 12 };
 enum { SUMMARY_ENOUGH_BYTES = 300, SUMMARY_MAX_BYTES = 8192 };
 
 static void add_lines(char ***lines, const char *text)
@@ -116,6 +118,92 @@ static bool has_failed_to_open(const char *complaint)
 	       strstr(complaint, "unable to open config file") != NULL;
 }
 
+/* The phrases are a string vector. Only a line that has `subject` counts. */
+static bool says_of(char *const *lines, const char *subject, const char *const *phrases)
+{
+	for (; lines != NULL && *lines != NULL; lines++)
+		for (size_t i = 0; strstr(*lines, subject) != NULL && phrases[i] != NULL; i++)
+			if (strcasestr(*lines, phrases[i]) != NULL)
+				return true;
+	return false;
+}
+
+/* The file "config" is the first that restic asks for. */
+static bool says_of_opening(char *const *lines, const char *const *phrases)
+{
+	return says_of(lines, "<config/", phrases) || says_of(lines, "unable to open", phrases);
+}
+
+static const char *const absences[] = {"does not exist", "no such file or directory", NULL};
+
+static bool refuses_key(char *const *lines)
+{
+	static const char *const phrases[] = {"signature we calculated", "Access Key Id",
+					      "Access Denied",           "token has expired",
+					      "403 Forbidden",           NULL};
+
+	return says_of_opening(lines, phrases);
+}
+
+/* S3 also says of an unknown key that it "does not exist". */
+static bool lacks_repository(char *const *lines)
+{
+	return says_of_opening(lines, absences) && !refuses_key(lines);
+}
+
+/* Any command may fail to remove its own lock, which does not explain why another has failed. */
+static bool refuses_deleting(const char *command, char *const *lines)
+{
+	static const char *const phrases[] = {"denied", "forbidden", "not permitted",
+					      "not entitled", NULL};
+	bool is_for_deleting = sw_streq(command, "forget") || sw_streq(command, "prune") ||
+			       sw_streq(command, "unlock");
+
+	return is_for_deleting && says_of(lines, "Remove(", phrases);
+}
+
+bool restic_complaint_is_final(const char *command, const char *complaint)
+{
+	sw_autostrv char **lines = split_complaint(complaint);
+
+	/* A new bucket may take a moment to appear. */
+	return refuses_key(lines) || refuses_deleting(command, lines) ||
+	       (lacks_repository(lines) && !sw_streq(command, "init"));
+}
+
+/* Like the mark of an outage (base/outside.h), these survive sw_wrap. */
+static int mark(struct sw_error *err, int sys_errno)
+{
+	err->sys_errno = sys_errno;
+	return err->code;
+}
+
+static bool is_marked(const struct sw_error *err, int sys_errno)
+{
+	return err->code == SW_EPRECOND && err->sys_errno == sys_errno;
+}
+
+bool restic_found_no_repository(const struct sw_error *err)
+{
+	return is_marked(err, ENOENT);
+}
+
+bool restic_missed_data(const struct sw_error *err)
+{
+	return is_marked(err, ENODATA);
+}
+
+bool restic_could_not_delete(const struct sw_error *err)
+{
+	return is_marked(err, EPERM);
+}
+
+int restic_fail_to_delete(struct sw_error *err)
+{
+	sw_fail(err, SW_EPRECOND, "the target does not let this key delete");
+	return mark(err, EPERM);
+}
+
 int restic_judge_failure(const char *command, int status, const char *complaint,
 			 struct sw_error *err)
 {
@@ -126,13 +214,27 @@ int restic_judge_failure(const char *command, int status, const char *complaint,
 	const char *what = status < 0 ? "got no answer in time" : "failed";
 
 	summarize(code == SW_ECORRUPT ? proof : lines, &summary);
-	/* In these two cases, the command that happened to come first is beside the point. */
-	if (code == SW_EPRECOND && tells_of_outage(complaint)) {
-		sw_fail(err, code, "the target is not available%s", sw_buf_str(&summary));
-		return sw_mark_outage(err);
+	const char *details = sw_buf_str(&summary);
+
+	if (code != SW_EPRECOND && code != SW_ETIMEOUT)
+		return sw_fail(err, code, "restic %s %s%s", command, what, details);
+	/* In most of the cases below, the command that happened to come first is beside the point. */
+	if (refuses_deleting(command, lines))
+		return restic_fail_to_delete(err);
+	if (refuses_key(lines))
+		return sw_fail(err, SW_EPRECOND, "the target refuses the key%s", details);
+	if (tells_of_outage(complaint)) {
+		sw_fail(err, code, "the target is not available%s", details);
+		/* After a timeout, restic has done the waiting itself. */
+		return code == SW_ETIMEOUT ? code : sw_mark_outage(err);
 	}
-	if (code == SW_EPRECOND && has_failed_to_open(complaint))
-		return sw_fail(err, code, "restic can't open the repository%s",
-			       sw_buf_str(&summary));
-	return sw_fail(err, code, "restic %s %s%s", command, what, sw_buf_str(&summary));
+	bool is_absent = status == EXIT_NO_REPOSITORY || lacks_repository(lines);
+
+	if (lacks_repository(lines) || (code == SW_EPRECOND && has_failed_to_open(complaint)))
+		sw_fail(err, SW_EPRECOND, "restic can't open the repository%s", details);
+	else
+		sw_fail(err, code, "restic %s %s%s", command, what, details);
+	if (is_absent)
+		return mark(err, ENOENT);
+	return says_of(lines, "<data/", absences) ? mark(err, ENODATA) : err->code;
 }

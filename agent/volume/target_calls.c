@@ -4,6 +4,7 @@
  */
 #include "agent/volume/internal.h"
 #include "agent/volume/repository.h"
+#include "agent/volume/restic_complaint.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/outside.h"
@@ -117,7 +118,12 @@ static int prune(struct restic_call *call, const struct restic *r, struct sw_err
 	     worker_run_on_loop(r->worker, take_turn, call))
 		if ((rc = worker_sleep(r->worker, TURN_POLL_MS, err)) != 0)
 			return rc;
-	rc = repository_run(r, RESTIC_ARGS("unlock", "--quiet"), RESTIC_CONTACT_MS, NULL, err)
+	/*
+	 * A sole lock that the key can't delete would stop all backups. "cat" takes a shared one, which
+	 * would then stay behind instead, and keep restic from taking the other.
+	 */
+	rc = repository_unlock(r, err)
+		     ?: repository_run(r, RESTIC_ARGS("cat", "config"), RESTIC_CONTACT_MS, NULL, err)
 		     ?: repository_read_history(r, NULL, WORK_TIMEOUT_MS, &all, err);
 	const struct retention_terms terms = {request->origin, request->retentions,
 					      request->n_retentions, sw_wall_ms()};
@@ -126,10 +132,11 @@ static int prune(struct restic_call *call, const struct restic *r, struct sw_err
 		ids = backup_list_expired(&all, &terms);
 	call->reply->n_removed = (uint32_t)sw_strv_len(ids);
 	rc = rc ?: repository_forget(r, ids, err);
-	rc = rc
-		     ?: repository_run(r, RESTIC_ARGS("prune", "--quiet", "--max-repack-size=0"),
-				       WORK_TIMEOUT_MS, NULL, err);
-	return rc ?: repository_run(r, RESTIC_ARGS("prune", "--quiet"), WORK_TIMEOUT_MS, NULL, err);
+	rc = rc ?: repository_prune(r, /* may_repack */ false, err);
+	rc = rc ?: repository_prune(r, /* may_repack */ true, err);
+	if (rc != 0 && restic_could_not_delete(err))
+		return sw_wrap(err, "no room was freed in %s", r->target->name);
+	return rc;
 }
 
 /* ---- testing ---- */
@@ -164,11 +171,12 @@ static int create_or_open(const struct restic *r, struct sw_error *err)
 	return open_rc;
 }
 
-static int set_up_and_test(const struct restic *r, struct sw_error *err)
+static int set_up_and_test(const struct restic *r, Pb__ResticReply *reply, struct sw_error *err)
 {
 	struct sw_id_text probe = sw_id_format(sw_rand_new_seed());
 	sw_autofree char *output = NULL, *tag = sw_asprintf("--tag=test=%s", probe.text);
 	struct restic with_input = *r;
+	struct sw_error removal;
 	const char *id;
 	int rc = create_or_open(r, err);
 
@@ -189,8 +197,9 @@ static int set_up_and_test(const struct restic *r, struct sw_error *err)
 			    RESTIC_CONTACT_MS, &read_back, err);
 	if (rc != 0 && sw_error_is_outage(err))
 		return rc;
-	(void)!repository_run(r, RESTIC_ARGS("forget", "--quiet", short_id), RESTIC_CONTACT_MS,
-			      NULL, &(struct sw_error){0});
+	/* Another failure, such as the lock of a running backup, leaves only a tiny snapshot behind. */
+	reply->refuses_deleting = repository_forget(r, RESTIC_ARGS(short_id), &removal) != 0 &&
+				  restic_could_not_delete(&removal);
 	return rc
 		       ?: sw_streq(read_back, probe.text)
 			  ? 0
@@ -211,7 +220,7 @@ static int serve_call(struct worker *w, void *arg, struct sw_error *err)
 		return prune(call, &r, err);
 	if (*request->member != 0 || *request->project != 0 || request->lists_latest)
 		return list(call, &r, err);
-	return set_up_and_test(&r, err);
+	return set_up_and_test(&r, call->reply, err);
 }
 
 static void call_on_caller_gone(struct rpc_stream *s, const struct sw_error *status, void *arg)

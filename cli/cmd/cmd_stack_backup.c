@@ -29,12 +29,42 @@ static void backing_up_fini(struct backing_up *b)
 	sw_buf_fini(&b->saved);
 }
 
+static bool is_being_backed_up(const struct object_list *groups, const char *stack)
+{
+	for (size_t i = 0; i < groups->n_items; i++) {
+		const Pb__GroupBackup *b = group_backup((const Pb__VolumeGroup *)groups->items[i]);
+
+		if (b->is_running && sw_streq(b->project, stack))
+			return true;
+	}
+	return false;
+}
+
+/* Each refused request is a line in the audit trail, so the waiting is done by reading. */
+static int await_turn(struct backing_up *b, uint64_t deadline_ms, struct sw_error *err)
+{
+	struct sw_backoff backoff = {.first_ms = 200, .max_ms = 1000};
+
+	progress_line_show(&b->line, b->stack, "waiting for an earlier backup to end", "");
+	while (sw_mono_ms() < deadline_ms) {
+		sw_auto(object_list) struct object_list groups = {0};
+
+		if (client_list_all(b->client, PB__KIND__KIND_VOLUME_GROUP, &groups, err) != 0)
+			return err->code;
+		if (!is_being_backed_up(&groups, b->stack))
+			break;
+		client_backoff_sleep(&backoff);
+	}
+	return 0;
+}
+
 /* A scheduled run may be under way, whose instant would be from before the command. */
 static int begin(struct backing_up *b, const char *target, Pb__StackBackupReply **ret,
 		 struct sw_error *err)
 {
 	Pb__StackBackupRequest request = PB__STACK_BACKUP_REQUEST__INIT;
-	struct sw_backoff backoff = {.first_ms = 200, .max_ms = 1000};
+	/* This grows long for a run that the list does not show, as of data that two projects share. */
+	struct sw_backoff backoff = {.first_ms = 200, .max_ms = 30000};
 	uint64_t deadline_ms = sw_mono_ms() + TURN_WAIT_MS;
 	int rc;
 
@@ -43,7 +73,8 @@ static int begin(struct backing_up *b, const char *target, Pb__StackBackupReply 
 	while ((rc = client_call(b->client, METHOD_StackBackup, &request.base, ret, err)) ==
 		       SW_EEXIST &&
 	       sw_mono_ms() < deadline_ms) {
-		progress_line_show(&b->line, b->stack, "waiting for an earlier backup to end", "");
+		if ((rc = await_turn(b, deadline_ms, err)) != 0)
+			break;
 		client_backoff_sleep(&backoff);
 	}
 	progress_line_fini(&b->line);
@@ -80,19 +111,19 @@ static int fail_as_overtaken(const struct backing_up *b, const Pb__VolumeStatusR
 		name, b->stack);
 }
 
-/* Leaves the group in *s, as it is after the run. */
+/* Leaves the group in *s, as it is after the run. *ret points into it. */
 static int await_group(struct backing_up *b, uint64_t group_id, uint64_t run,
-		       Pb__VolumeStatusReply **s, struct sw_error *err)
+		       Pb__VolumeStatusReply **s, Pb__BackupResult *ret, struct sw_error *err)
 {
 	int rc;
 
 	while ((rc = group_poll(b->client, group_id, 0, s, err)) == 0) {
 		const Pb__VolumeGroup *g = (*s)->group;
 
+		if (g != NULL && group_find_backup_result(g, run, ret))
+			break;
 		if (g == NULL || group_backup(g)->run != run)
 			return fail_as_overtaken(b, *s, err);
-		if (!g->backup->is_running)
-			break;
 		sw_autofree char *phase = describe_phase(*s);
 
 		progress_line_show_bytes(&b->line, b->stack, phase, (*s)->n_bytes);
@@ -101,10 +132,10 @@ static int await_group(struct backing_up *b, uint64_t group_id, uint64_t run,
 	return rc;
 }
 
-static void note_outcome(struct backing_up *b, const Pb__VolumeGroup *g)
+static void note_outcome(struct backing_up *b, const Pb__VolumeGroup *g,
+			 const Pb__BackupResult *outcome)
 {
 	sw_autofree char *name = group_display_name(g);
-	const Pb__GroupBackup *outcome = g->backup;
 
 	if (*outcome->error != 0) {
 		cli_warn("%s was not backed up to %s: %s", name, outcome->target, outcome->error);
@@ -117,7 +148,7 @@ static void note_outcome(struct backing_up *b, const Pb__VolumeGroup *g)
 			 outcome->joint->why_apart);
 }
 
-static void print_snapshot(struct backing_up *b, const Pb__GroupBackup *outcome)
+static void print_snapshot(struct backing_up *b, const Pb__BackupResult *outcome)
 {
 	printf("Snapshot %s in %s holds %s as of %s.\n", outcome->snapshot, outcome->target,
 	       sw_buf_str(&b->saved), utc_text(outcome->instant_ms).text);
@@ -129,11 +160,12 @@ static void print_snapshot(struct backing_up *b, const Pb__GroupBackup *outcome)
 static int follow_run(struct backing_up *b, const Pb__VolumeReply *run, struct sw_error *err)
 {
 	sw_automsg Pb__VolumeStatusReply *first = NULL, *success = NULL;
-	int rc = await_group(b, run->group_id, run->operation_id, &first, err);
+	Pb__BackupResult result = PB__BACKUP_RESULT__INIT, saved = PB__BACKUP_RESULT__INIT;
+	int rc = await_group(b, run->group_id, run->operation_id, &first, &result, err);
 
 	if (rc != 0)
 		return rc;
-	const Pb__ProjectRun *joint = first->group->backup->joint;
+	const Pb__ProjectRun *joint = result.joint;
 	const uint64_t *ids = joint != NULL ? joint->group_ids : &run->group_id;
 
 	sw_buf_fini(&b->saved);
@@ -141,25 +173,25 @@ static int follow_run(struct backing_up *b, const Pb__VolumeReply *run, struct s
 	for (size_t i = 0; i < (joint != NULL ? joint->n_group_ids : 1); i++) {
 		sw_automsg Pb__VolumeStatusReply *s = NULL;
 
-		if ((rc = await_group(b, ids[i], run->operation_id, &s, err)) != 0)
+		if ((rc = await_group(b, ids[i], run->operation_id, &s, &result, err)) != 0)
 			return rc;
-		note_outcome(b, s->group);
-		if (success == NULL && *s->group->backup->error == 0)
+		note_outcome(b, s->group, &result);
+		if (success == NULL && *result.error == 0) {
 			success = take_ptr(&s);
+			saved = result;
+		}
 	}
 	for (size_t i = 0; joint != NULL && i < joint->point->n_absent; i++)
 		b->has_failed |= *joint->point->absent[i]->target == 0;
 	if (success == NULL)
 		return 0;
-	const Pb__GroupBackup *outcome = success->group->backup;
-
 	if (*success->damage != 0)
 		return sw_fail(
 			err, SW_ECORRUPT,
 			"snapshot %s was written, but may not restore, because %s is damaged "
 			"(swarmctl status): %s",
-			outcome->snapshot, outcome->target, success->damage);
-	print_snapshot(b, outcome);
+			saved.snapshot, saved.target, success->damage);
+	print_snapshot(b, &saved);
 	return 0;
 }
 

@@ -124,10 +124,14 @@ int cmd_backup_target_create(struct cli *cli, struct sw_error *err)
 	if ((rc = rc ?: backup_target_check(spec, err) ?: cli_call_rpc(cli, METHOD_BackupTargetTest, &request.base, &tested, err)) != 0)
 		return rc;
 	spec->node_id = tested->node_id;
+	request.refuses_deleting = tested->refuses_deleting;
 	if ((rc = cli_call_rpc(cli, METHOD_BackupTargetSet, &request.base, &reply, err)) == 0)
 		printf("%s wrote and read a test backup. Keep the password outside the cluster: no "
 		       "restore works without it.\n",
 		       tested->node);
+	if (rc == 0 && tested->refuses_deleting)
+		printf("The target does not let this key delete. Backups work, but \"keep\" "
+		       "removes none, so the repository grows.\n");
 	if (rc == 0 && spec->keeps_cluster)
 		printf("The cluster's state is saved there from now on (swarmctl backup-target "
 		       "ls). "
@@ -224,16 +228,20 @@ int cmd_volume_backup(struct cli *cli, struct sw_error *err)
 		cli_warn("%s", started->warnings[i]);
 	while (rc == 0 && !cli_flag_is_on(cli, "detach") &&
 	       (rc = volume_poll(cli, started->group_id, &s, err)) == 0) {
-		const Pb__GroupBackup *b = s->group != NULL ? group_backup(s->group) : NULL;
-		sw_autofree char *name = b != NULL ? group_display_name(s->group) : NULL;
+		Pb__BackupResult result;
+		const Pb__BackupResult *b = &result;
+		const Pb__GroupBackup *latest = s->group != NULL ? group_backup(s->group) : NULL;
 
-		if (b == NULL || b->run != started->operation_id)
+		if (latest != NULL && latest->is_running && latest->run == started->operation_id)
+			continue;
+		if (s->group == NULL ||
+		    !group_find_backup_result(s->group, started->operation_id, &result))
 			return sw_fail(err, SW_EUNKNOWN,
 				       "another run has begun: \"swarmctl volume backups %s\" "
 				       "shows the result",
 				       cli->args[0]);
-		if (b->is_running)
-			continue;
+		sw_autofree char *name = group_display_name(s->group);
+
 		if (*b->error != 0)
 			return sw_fail(err, SW_EPRECOND, "%s was not backed up to %s: %s", name,
 				       b->target, b->error);

@@ -199,7 +199,8 @@ static bool parse_date(const char *text, enum edge edge, int64_t *ret_ms)
 }
 
 /* Parses "Dec 31 14:44:39", which `top` prints. It means the last such day. */
-static bool parse_date_without_year(const char *text, int64_t now_ms, enum edge edge, int64_t *ret_ms)
+static bool parse_date_without_year(const char *text, int64_t now_ms, enum edge edge,
+				    int64_t *ret_ms)
 {
 	time_t now = (time_t)(now_ms / 1000);
 	struct tm tm = {0}, today = {0};

@@ -59,6 +59,8 @@ int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const P
 			       r->spec->name);
 	}
 	target->spec = msg_clone_of(Pb__BackupTargetSpec, r->spec);
+	target->refuses_deleting =
+		r->refuses_deleting && store_has_feature(c->env.store, FEATURE_OBSERVED_BACKUPS);
 	((Pb__IdReply *)reply)->id = target->id;
 	keep_origin(tx);
 	return 0;
@@ -205,6 +207,9 @@ static void fill_in_reply(const struct restic_call *call, const Pb__ResticReply 
 		copy_project_snapshots(call, from);
 	} else if (type == &pb__backup_target_prune_reply__descriptor) {
 		((Pb__BackupTargetPruneReply *)call->reply)->n_removed = from->n_removed;
+	} else if (type == &pb__backup_target_test_reply__descriptor) {
+		((Pb__BackupTargetTestReply *)call->reply)->refuses_deleting =
+			from->refuses_deleting;
 	}
 }
 

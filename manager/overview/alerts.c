@@ -147,6 +147,8 @@ void alerts_update(struct alert_candidates *c, const Pb__OverviewReply *reply, u
 	for (size_t i = 0; i < reply->n_problems; i++) {
 		Pb__Problem *p = reply->problems[i];
 
+		if (problem_find_row(p->code)->raises_no_alert)
+			continue;
 		/* Of several problems with one key, the most urgent one stands for all. */
 		if (ordered_map_set(&listed, ordered_map_id_key(p->key), p) == NULL)
 			consider_problem(&r, p);

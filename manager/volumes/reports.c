@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/store/features.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/reconcile.h"
@@ -55,6 +56,23 @@ static void record_check(struct store_tx *tx, const char *target_name,
 	set_text(&edited->damage, damage);
 }
 
+static void record_deleting(struct store_tx *tx, const char *target_name, Pb__Deleting deleting)
+{
+	const struct store *s = store_tx_get_store(tx);
+	const Pb__BackupTarget *target = (const Pb__BackupTarget *)store_find_by_name(
+		s, PB__KIND__KIND_BACKUP_TARGET, target_name);
+	bool is_refused = deleting == PB__DELETING__DELETING_REFUSED;
+	bool is_news = target != NULL && deleting != PB__DELETING__DELETING_NOT_TRIED &&
+		       is_refused != (bool)target->refuses_deleting;
+
+	if (is_news && store_has_feature(s, FEATURE_OBSERVED_BACKUPS)) {
+		Pb__BackupTarget *edited =
+			store_tx_edit(tx, PB__KIND__KIND_BACKUP_TARGET, target->id);
+
+		edited->refuses_deleting = is_refused;
+	}
+}
+
 static void record_outcome(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__GroupBackup *outcome)
 {
 	Pb__GroupBackup *b = g->backup;
@@ -70,6 +88,7 @@ static void record_outcome(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__Gr
 	if (outcome->check == PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE)
 		msg_set_str(&b->warning, "");
 	record_check(tx, b->target, outcome);
+	record_deleting(tx, b->target, outcome->deleting);
 	volumes_end_backup(tx, g, error);
 }
 

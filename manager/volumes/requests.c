@@ -517,6 +517,22 @@ static void describe_for_snapshot(const struct store_tx *tx, Pb__VolumeGroup *g)
 	}
 }
 
+/* The command that began the last run may not have seen its end yet. */
+static void keep_result(Pb__VolumeGroup *g)
+{
+	enum { RESULTS_MAX = 3 };
+	Pb__GroupBackup *b = g->backup;
+	Pb__BackupResult result;
+
+	if (b->run == 0 || b->is_scheduled || !group_find_backup_result(g, b->run, &result))
+		return;
+	if (b->n_results == RESULTS_MAX) {
+		msg_free(&b->results[0]->base);
+		memmove(b->results, b->results + 1, --b->n_results * sizeof(Pb__BackupResult *));
+	}
+	msg_add(&b->results, &b->n_results, msg_clone(&result.base));
+}
+
 void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *target_name,
 			  bool is_scheduled)
 {
@@ -526,6 +542,8 @@ void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *t
 	const Pb__Node *runner = NULL;
 	struct sw_error err;
 
+	if (store_has_feature(s, FEATURE_OBSERVED_BACKUPS))
+		keep_result(g);
 	b->run = row_new_token(tx, b->run ^ g->id);
 	b->is_scheduled = is_scheduled;
 	b->is_extra = false;

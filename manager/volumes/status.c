@@ -225,6 +225,12 @@ static void check_target(const struct alert_search *a, const Pb__BackupTarget *t
 {
 	sw_autofree char *detail = NULL;
 
+	if (target->refuses_deleting)
+		a->fn(a->arg,
+		      &(struct volume_alert){PROBLEM_TARGET_APPEND_ONLY,
+					     {.target = target->spec->name},
+					     .detail = "backups succeed, but \"keep\" removes "
+						       "none, so the repository grows"});
 	if (*target->damage == 0)
 		return;
 	detail =

@@ -336,6 +336,13 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .next_step = "swarmctl volume backup --to {TARGET} VOLUME",
 		 .cause = "A check has found wrong or missing data in the repository.",
 		 .remedy = "Repair it as the page on backups describes, and then back up by hand."},
+	[PROBLEM_TARGET_APPEND_ONLY] =
+		{"target-append-only", ABOUT_TARGET, SEVERITY(NOTICE), KEY_BY_PHRASE,
+		 .title = "The backup target {TARGET} does not let its key delete", .next_step = "",
+		 .cause = "Backups succeed, but old ones can't be removed. This raises no alert.",
+		 .remedy = "If that is intended, remove old backups now and then with a key that "
+			   "may delete.",
+		 .is_remark = true, .raises_no_alert = true},
 	[PROBLEM_KEPT_STATE_FAILED] =
 		{"kept-state-failed", ABOUT_TARGET, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "The backup target {TARGET} has not got the cluster's latest state",

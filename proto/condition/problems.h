@@ -61,6 +61,7 @@ enum problem_id {
 	PROBLEM_SYNC_LACKS_IMAGE,
 	PROBLEM_SYNC_FEW_MANAGERS,
 	PROBLEM_TARGET_DAMAGED,
+	PROBLEM_TARGET_APPEND_ONLY,
 	PROBLEM_KEPT_STATE_FAILED,
 	PROBLEM_KEPT_STATE_LATE,
 	PROBLEM_KEPT_RELEASE_INCOMPLETE,
@@ -131,6 +132,7 @@ struct problem_row {
 	const char *key_title;  /* the title from which the key is made, if that is another one */
 	const char *phrase;     /* what a node calls it (base/trouble.h) */
 	bool is_remark;         /* the state may be intended, so `status` still exits with 0 */
+	bool raises_no_alert;   /* a remark that may hold for good */
 	bool is_told_by_deploy; /* a deploy reports it as part of its plan or its outcome */
 };
 

@@ -329,6 +329,17 @@ static void an_alert_that_is_pushed_off_the_list_has_not_ended(void **state)
 	assert_string_equal(pass(60), "begin The leader is tired: Let it rest.\n");
 }
 
+static void a_key_that_may_not_delete_is_listed_without_an_alert(void **state)
+{
+	(void)state;
+	put(PB__KIND__KIND_BACKUP_TARGET, 1,
+	    sw_strdup("spec { name: far } refuses_deleting: true"));
+	sw_automsg Pb__OverviewReply *reply = build_reply(true);
+
+	assert_int_equal(reply->total_remarks, 1);
+	assert_string_equal(pass(60), "");
+}
+
 static void an_older_format_stores_no_alerts(void **state)
 {
 	(void)state;
@@ -374,6 +385,7 @@ int main(void)
 		TEST(one_kill_for_lack_of_memory_is_listed_for_an_hour),
 		TEST(a_fault_of_a_service_begins_and_ends_an_alert_within_a_minute),
 		TEST(an_alert_that_is_pushed_off_the_list_has_not_ended),
+		TEST(a_key_that_may_not_delete_is_listed_without_an_alert),
 		TEST(an_older_format_stores_no_alerts),
 		cmocka_unit_test(troubles_are_set_changed_and_ended),
 	};

@@ -8,7 +8,7 @@
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/status.h"
 #include "proto/container.h"
-#include "proto/format_version.h"
+#include "proto/format_features.h"
 #include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
@@ -282,6 +282,57 @@ static void damage_outlasts_runs_that_do_not_check_everything(void **state)
 	assert_string_equal(alerts(), "");
 }
 
+static void upgrade_format(uint32_t format)
+{
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = format;
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->format_version =
+		format;
+	commit(w, tx);
+	store_tx_free(tx);
+}
+
+static void a_refusal_to_delete_is_listed_until_deleting_works(void **state)
+{
+	(void)state;
+	upgrade_format(FEATURE_OBSERVED_BACKUPS);
+	deploy(SERVICE("shop_db", VOLUME("a")) BACKUP("a", "@daily"));
+	start_tasks(/* has_anonymous_volumes */ false);
+	back_up("deleting: DELETING_REFUSED");
+	back_up("");
+	assert_contains(alerts(), "The backup target far does not let its key delete");
+	back_up("deleting: DELETING_WORKED");
+	assert_string_equal(alerts(), "");
+}
+
+static const Pb__VolumeGroup *only_group(void)
+{
+	run_until_idle(w);
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_GROUP), 1);
+	return (const Pb__VolumeGroup *)store_next_after(w->store, PB__KIND__KIND_VOLUME_GROUP, 0);
+}
+
+static void a_runs_result_outlasts_the_next_few_runs(void **state)
+{
+	Pb__BackupResult result;
+
+	(void)state;
+	upgrade_format(FEATURE_OBSERVED_BACKUPS);
+	deploy(SERVICE("shop_db", VOLUME("a")) BACKUP("a", "@daily"));
+	start_tasks(/* has_anonymous_volumes */ false);
+	back_up("error: \"too slow\"");
+	uint64_t run = only_group()->backup->run;
+
+	for (int i = 0; i < 3; i++) {
+		back_up("");
+		assert_true(group_find_backup_result(only_group(), run, &result));
+		assert_string_equal(result.error, "too slow");
+	}
+	back_up("");
+	assert_false(group_find_backup_result(only_group(), run, &result));
+}
+
 static void backups_go_on_after_the_clock_is_set_back(void **state)
 {
 	const int64_t day_ms = 24 * 3600 * 1000;
@@ -440,31 +491,12 @@ static void a_new_origin_lasts_even_if_it_began_in_an_old_format(void **state)
 	"task { container { image: db " mounts "} } } "
 #define AT_DATA(name) "mounts { type: MOUNT_VOLUME source: " name " target: \"/data\" } "
 
-static void upgrade_format(void)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		FORMAT_VERSION(0, 4);
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->format_version =
-		FORMAT_VERSION(0, 4);
-	commit(w, tx);
-	store_tx_free(tx);
-}
-
-static const Pb__VolumeGroup *only_group(void)
-{
-	run_until_idle(w);
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_GROUP), 1);
-	return (const Pb__VolumeGroup *)store_next_after(w->store, PB__KIND__KIND_VOLUME_GROUP, 0);
-}
-
 static void an_older_group_takes_an_anonymous_volume_only_on_request(void **state)
 {
 	(void)state;
 	deploy(KEEPER(VOLUME("a")) BACKUP("a", "@daily"));
 	start_tasks(true);
-	upgrade_format();
+	upgrade_format(FORMAT_VERSION(0, 4));
 	start_tasks(true);
 	assert_int_equal(only_group()->n_members, 1);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_COPY), 2);
@@ -496,7 +528,7 @@ static void a_copy_needs_all_writers_and_ends_with_a_rollback(void **state)
 	start_tasks(false);
 	assert_int_equal(deploy_by(apply_and_carry, "shop", after), SW_EPRECOND);
 	assert_contains(w->err.msg, "needs format version 0.4");
-	upgrade_format();
+	upgrade_format(FORMAT_VERSION(0, 4));
 	assert_int_equal(deploy_by(apply_and_carry, "shop", half), SW_EPRECOND);
 	assert_contains(w->err.msg, "shop_b would go on using it");
 	assert_int_equal(deploy_by(apply_and_carry, "shop", after), 0);
@@ -519,6 +551,8 @@ int main(void)
 		TEST(a_second_x_backup_is_never_ignored),
 		TEST(a_deploy_says_which_backups_and_standbys_it_ends),
 		TEST(damage_outlasts_runs_that_do_not_check_everything),
+		TEST(a_refusal_to_delete_is_listed_until_deleting_works),
+		TEST(a_runs_result_outlasts_the_next_few_runs),
 		TEST(a_backup_whose_pause_is_too_long_backs_off),
 		TEST(backups_go_on_after_the_clock_is_set_back),
 		TEST(a_restore_knows_its_scope_before_there_is_a_group),

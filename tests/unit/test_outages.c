@@ -582,6 +582,46 @@ static void the_complaints_of_ssh_are_understood(void **state)
 	}
 }
 
+#define RETRY  "Stat(<config/>) returned error, retrying after 1.3s: Stat: "
+#define OPEN   "Fatal: unable to open config file: Stat: "
+#define NO_KEY "The Access Key Id you provided does not exist in our records."
+#define AWAY   "dial tcp 127.0.0.1:9002: connect: connection refused"
+#define DENIAL "Remove(<lock/3ee848ae63>) failed: client.RemoveObject: Access Denied"
+
+/* The complaints are those of restic 0.14 and 0.18. A status of -1 is a timeout. */
+static void only_the_targets_word_says_that_there_is_no_repository(void **state)
+{
+	static const struct {
+		const char *command, *complaint, *lead;
+		int status;
+		bool is_absent, is_final;
+	} rows[] = {
+		{"cat", OPEN "The specified key does not exist.", "restic can't open", 1, true,
+		 true},
+		{"cat", RETRY "The specified bucket does not exist", "restic can't open", -1, true,
+		 true},
+		{"cat", OPEN NO_KEY, "the target refuses the key", 1, false, true},
+		{"cat", RETRY NO_KEY, "the target refuses the key", -1, false, true},
+		{"cat", RETRY "The request signature we calculated does not match",
+		 "the target refuses the key", -1, false, true},
+		{"cat", OPEN AWAY, "the target is not available", 1, false, false},
+		{"cat", RETRY AWAY, "the target is not available", -1, false, false},
+		{"cat", "", "restic cat got no answer", -1, false, false},
+		{"unlock", DENIAL, "the target does not let this key delete", 1, false, true},
+		{"backup", "can't read a\n" DENIAL, "restic backup failed", 3, false, false},
+	};
+	struct sw_error err;
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		restic_judge_failure(rows[i].command, rows[i].status, rows[i].complaint, &err);
+		assert_non_null(sw_skip_prefix(err.msg, rows[i].lead));
+		assert_int_equal(restic_found_no_repository(&err), rows[i].is_absent);
+		assert_int_equal(restic_complaint_is_final(rows[i].command, rows[i].complaint),
+				 rows[i].is_final);
+	}
+}
+
 static void a_complaint_in_json_is_shown_as_text(void **state)
 {
 	struct sw_error err;
@@ -666,6 +706,7 @@ int main(void)
 		cmocka_unit_test(an_outage_of_the_authority_is_no_failure_of_the_name),
 		cmocka_unit_test(damage_needs_proof),
 		cmocka_unit_test(the_complaints_of_ssh_are_understood),
+		cmocka_unit_test(only_the_targets_word_says_that_there_is_no_repository),
 		cmocka_unit_test(a_complaint_in_json_is_shown_as_text),
 	};
 

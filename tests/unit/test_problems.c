@@ -373,6 +373,8 @@ static const struct problem_case {
 	 SYNC(BOTH("")) "; NODE n3 -raft_id"},
 	{"target-damaged", "The backup target vault is damaged", BY_PHRASE, "vault",
 	 "BACKUP_TARGET v damage: d"},
+	{"target-append-only", "The backup target vault does not let its key delete", NOT_IN_0_4,
+	 "vault", "BACKUP_TARGET v refuses_deleting: true"},
 	{"kept-state-failed", "The backup target vault has not got the cluster's latest state",
 	 NOT_IN_0_4, "vault", KEPT("error: e")},
 	{"kept-state-late", "The backup target vault is overdue for the cluster's state",
