@@ -1,6 +1,7 @@
 #include "proto/kept_parts.h"
 
 #include "base/buf.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/backup_rules.h"
@@ -200,9 +201,40 @@ static bool is_newest_evident(const struct kept_part *const *states)
 	return true;
 }
 
-int kept_list_pick_state(const struct kept_list *list, const char *origin, const char *where,
-			 const struct kept_part **ret, struct sw_error *err)
+static bool is_acceptable(const struct kept_part *state, const struct kept_wish *wish)
 {
+	for (size_t i = 0; i < wish->n_damaged; i++)
+		if (sw_streq(wish->damaged[i], state->snapshot))
+			return false;
+	return wish->until_ms == 0 || state->saved_ms <= wish->until_ms;
+}
+
+/* The oldest come first, because they are the nearest to a time that was too early. */
+static int fail_with_times(const struct kept_part *const *states, const char *origin,
+			   const char *where, struct sw_error *err)
+{
+	sw_auto(sw_buf) struct sw_buf times = SW_BUF_INIT(300);
+	size_t n = 0;
+	char time[32];
+
+	while (states[n] != NULL)
+		n++;
+	while (n-- > 0 && !times.overflow) {
+		if (!sw_streq(states[n]->origin, origin))
+			continue;
+		sw_time_rfc3339(states[n]->saved_ms, time);
+		sw_buf_addf(&times, "%s%.19sZ", times.len > 0 ? ", " : "", time);
+	}
+	return sw_fail(err, SW_ENOTFOUND,
+		       "%.100s has no state that is early enough, but those of %s%s", where,
+		       sw_buf_str(&times), times.overflow ? ", …" : "");
+}
+
+int kept_list_pick_state(const struct kept_list *list, const struct kept_wish *wish,
+			 const char *where, const struct kept_part **ret, struct sw_error *err)
+{
+	const char *origin = wish->origin;
+	bool has_origin = false;
 	sw_autofree const struct kept_part **states = list_states(list);
 	sw_autofree char *origins = list_origins(states);
 
@@ -216,12 +248,19 @@ int kept_list_pick_state(const struct kept_list *list, const char *origin, const
 			       "%.100s has the states of several clusters, the latest first: %s. "
 			       "Choose one with --origin",
 			       where, origins);
+	/* An older state is taken from the same cluster, and never from a rehearsal. */
+	origin = origin ?: states[0]->origin;
 	for (size_t i = 0; states[i] != NULL; i++) {
-		if (origin == NULL || sw_streq(states[i]->origin, origin)) {
+		if (!sw_streq(states[i]->origin, origin))
+			continue;
+		has_origin = true;
+		if (is_acceptable(states[i], wish)) {
 			*ret = states[i];
 			return 0;
 		}
 	}
+	if (has_origin)
+		return fail_with_times(states, origin, where, err);
 	return sw_fail(err, SW_ENOTFOUND, "%.100s has no state from %.64s, but from %s", where,
 		       origin, origins);
 }

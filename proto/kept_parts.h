@@ -46,12 +46,19 @@ bool kept_list_has_whole(const struct kept_list *list, const char *name);
 const struct kept_part *kept_list_find_image(const struct kept_list *list, const char *reference);
 
 uint64_t kept_list_next_order(const struct kept_list *list);
-/**
- * Picks the newest state. `origin` may be NULL; this then fails rather than guess between origins.
- * `where` names the repository in messages.
- */
-int kept_list_pick_state(const struct kept_list *list, const char *origin, const char *where,
-			 const struct kept_part **ret, struct sw_error *err) SW_MUST_CHECK;
+
+/** Which states will do. A zeroed struct takes any. */
+struct kept_wish {
+	const char *origin;   /* if NULL, the choice fails rather than guess between origins */
+	int64_t until_ms;     /* 0 = no limit */
+	char *const *damaged; /* the IDs of snapshots to pass over */
+	size_t n_damaged;
+};
+
+/** Picks the newest state that will do. `where` names the repository in messages. */
+int kept_list_pick_state(const struct kept_list *list, const struct kept_wish *wish,
+			 const char *where, const struct kept_part **ret,
+			 struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Returns the IDs of the snapshots of `origin` that nothing needs, as a string vector that the caller

@@ -1,6 +1,7 @@
 /* Serves the calls that read from a target: Peer.KeptLoad and Local.KeptState. */
 #include "agent/keep/internal.h"
 
+#include "agent/volume/restic_complaint.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
@@ -121,13 +122,13 @@ int keep_serve_load(struct keep_call *call, struct sw_error *err)
 
 /* ---- the state ---- */
 
-/* restic has the same words for a place that it can't reach, and for one without a repository. */
+/* Who has just lost all servers must not read that the backups are gone, unless the target says so. */
 static int explain_failure_to_open(const char *where, struct sw_error *err)
 {
 	if (err->code == SW_EDENIED)
 		return sw_fail(err, SW_EAUTH, "the password does not open the repository %.200s",
 			       where);
-	if (strstr(err->msg, "unable to open config file") == NULL && err->code != SW_ETIMEOUT)
+	if (!restic_found_no_repository(err))
 		return err->code;
 	err->code = SW_ENOTFOUND;
 	return sw_wrap(err, "found no repository at %.200s", where);
@@ -138,15 +139,21 @@ int keep_serve_state(struct keep_call *call, struct sw_error *err)
 	const Pb__KeptStateRequest *r = (const Pb__KeptStateRequest *)call->request;
 	const char *where = r->target != NULL ? r->target->repository : "";
 	Pb__KeptEvent chosen = PB__KEPT_EVENT__INIT;
+	const struct kept_wish wish = {*r->origin != 0 ? r->origin : NULL, r->until_ms, r->damaged,
+				       r->n_damaged};
 	const struct kept_part *state;
 
 	call->target = r->target;
 	if (keep_list_parts(call, /* will_write */ false, err) != 0)
 		return explain_failure_to_open(where, err);
-	if (kept_list_pick_state(&call->list, *r->origin != 0 ? r->origin : NULL, where, &state,
-				 err) != 0)
+	if (kept_list_pick_state(&call->list, &wish, where, &state, err) != 0)
 		return err->code;
 	chosen.snapshot = state->snapshot;
 	chosen.origin = state->origin;
-	return keep_send(call, &chosen, err) ?: send_part(call, state, err);
+	chosen.saved_ms = state->saved_ms;
+	if (keep_send(call, &chosen, err) == 0 && send_part(call, state, err) == 0)
+		return 0;
+	if (restic_missed_data(err))
+		err->code = SW_ECORRUPT;
+	return err->code;
 }

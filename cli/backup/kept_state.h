@@ -3,18 +3,23 @@
 
 #include "cli/backup/backup_file.h"
 #include "cli/client/client.h"
+#include "cli/client/reporter.h"
+#include "proto/kept.pb-c.h"
 
 struct kept_state {
 	struct backup backup; /* as from a file; its header has the time and the cluster's ID */
 	char *origin;         /* of the cluster that wrote it */
 	char *snapshot;       /* its ID in the repository */
+	int64_t saved_ms;     /* 0 if the agent is too old to say */
 };
 
 /**
- * Has the agent of the client's host read the newest state. That host needs restic, and need not be
- * in a cluster. `origin` may be NULL. Returns SW_EAUTH for a wrong password, SW_ENOTFOUND if there is
- * no repository or no such state, and SW_EPRECOND, with a list of origins, if one must be chosen.
+ * Has the agent of the client's host read the newest state that fits the wish, and falls back to older
+ * ones, with a warning, if that is damaged. The host needs restic, and need not be in a cluster. Returns
+ * SW_EAUTH for a wrong password, SW_ENOTFOUND if there is no repository or no such state, and
+ * SW_EPRECOND, with a list of origins, if one must be chosen.
  */
-int kept_state_fetch(struct client *client, const Pb__BackupTargetSpec *target, const char *origin,
-		     struct kept_state *ret, struct sw_error *err) SW_MUST_CHECK;
+int kept_state_fetch(struct client *client, const struct reporter *out,
+		     const Pb__KeptStateRequest *wish, struct kept_state *ret,
+		     struct sw_error *err) SW_MUST_CHECK;
 void kept_state_fini(struct kept_state *s);

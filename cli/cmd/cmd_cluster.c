@@ -70,7 +70,7 @@ static int check_restore_options(const struct cli *cli, struct sw_error *err)
 						      "data-path-port", "availability"};
 	static const char *const target_options[] = {"password-file", "credentials", "ssh-key",
 						     "known-hosts",   "origin",      "no-start",
-						     "timeout"};
+						     "timeout",       "state-at"};
 	bool has_backup = cli_option_value(cli, "from-backup") != NULL;
 	bool has_target = init_is_from_target(cli);
 

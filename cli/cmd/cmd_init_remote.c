@@ -3,8 +3,8 @@
 
 #include "base/fs.h"
 #include "base/str.h"
-#include "cli/backup/credentials.h"
 #include "cli/backup/backup_file.h"
+#include "cli/backup/credentials.h"
 #include "cli/backup/passphrase.h"
 #include "cli/client/context.h"
 #include "cli/cmd/init.h"
@@ -101,6 +101,20 @@ static int add_passphrase(struct cli *cli, char ***words, struct sw_error *err)
 	return rc;
 }
 
+/* The host may be in another time zone. The last of several values counts. */
+static int add_state_time(const struct cli *cli, char ***words, struct sw_error *err)
+{
+	int64_t until_ms;
+
+	if (init_read_state_time(cli, &until_ms, err) != 0)
+		return err->code;
+	sw_autofree char *word = sw_asprintf("--state-at=%lld", (long long)(until_ms / 1000));
+
+	if (until_ms != 0)
+		*words = sw_strv_add(*words, word);
+	return 0;
+}
+
 /* Sets *words to a call of a function of remote.sh. The caller frees it, even after an error. */
 static int compose_call(struct cli *cli, char ***words, struct sw_error *err)
 {
@@ -118,7 +132,7 @@ static int compose_call(struct cli *cli, char ***words, struct sw_error *err)
 	if (has_backup)
 		*words = sw_strv_add(*words, "--from-backup=" REMOTE_BACKUP_PATH);
 	*words = remote_add_forwarded_options(cli, *words);
-	return rc;
+	return rc ?: add_state_time(cli, words, err);
 }
 
 /* ---- setting up ---- */

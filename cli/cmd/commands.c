@@ -143,6 +143,7 @@ static const struct cli_option init_options[] = {
 	{"ssh-key", 0, "FILE", "Private key for an SFTP repository"},
 	{"known-hosts", 0, "FILE", "File with the host key of an SFTP repository's server"},
 	{"origin", 0, "NAME", "Which cluster to restore, if several share the repository"},
+	{"state-at", 0, "TIME", "With --from-target, use the last state saved up to this time"},
 	{"no-start", 0, NULL, "With --from-target, leave the services stopped"},
 	{"timeout", 0, "DURATION",
 	 "With --from-target, how long to wait for each project's services"},

@@ -21,3 +21,6 @@ int init_from_target(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 /** The second half of that, in a paused cluster. `target` and `node` are names. */
 int init_bring_back_projects(struct cli *cli, const char *target, const char *node,
 			     struct sw_error *err) SW_MUST_CHECK;
+/** Reads --state-at. Without that option, *ret_ms is 0. */
+int init_read_state_time(const struct cli *cli, int64_t *ret_ms,
+			 struct sw_error *err) SW_MUST_CHECK;

@@ -12,6 +12,7 @@
 #include "cli/backup/kept_state.h"
 #include "cli/backup/restore.h"
 #include "cli/cmd/volume_data.h"
+#include "cli/output/human.h"
 #include "proto/cluster.h"
 #include "proto/cluster_pause.h"
 #include "proto/msg.h"
@@ -24,6 +25,16 @@ enum { TURN_TIMEOUT_MS = 60 * 60 * 1000, NODE_TIMEOUT_MS = 2 * 60 * 1000 };
 bool init_is_from_target(const struct cli *cli)
 {
 	return cli_option_value(cli, "from-target") != NULL;
+}
+
+int init_read_state_time(const struct cli *cli, int64_t *ret_ms, struct sw_error *err)
+{
+	const char *at = cli_option_value(cli, "state-at");
+
+	*ret_ms = 0;
+	if (at != NULL && human_parse_inclusive_time(at, sw_wall_ms(), ret_ms, err) != 0)
+		return sw_wrap(err, "--state-at");
+	return 0;
 }
 
 int init_read_target(const struct cli *cli, Pb__BackupTargetSpec **ret, struct sw_error *err)
@@ -149,7 +160,7 @@ static int take_over_target(struct cli *cli, Pb__BackupTargetSpec *spec, uint64_
 	return cli_call_rpc(cli, METHOD_BackupTargetSet, &request.base, &reply, err);
 }
 
-static int restore_cluster(struct cli *cli, const Pb__BackupTargetSpec *spec, struct sw_error *err)
+static int restore_cluster(struct cli *cli, const Pb__KeptStateRequest *wish, struct sw_error *err)
 {
 	sw_auto(kept_state) struct kept_state kept = {0};
 	sw_automsg Pb__InfoReply *info = NULL;
@@ -161,8 +172,8 @@ static int restore_cluster(struct cli *cli, const Pb__BackupTargetSpec *spec, st
 		return sw_fail(err, SW_EPRECOND, CLUSTER_LOCKED_TEXT);
 	if (info->in_cluster && check_is_paused_manager(cli, info, &cluster_id, err) != 0)
 		return err->code;
-	printf("Reading the cluster's state from %s\n", spec->repository);
-	if (kept_state_fetch(cli->client, spec, cli_option_value(cli, "origin"), &kept, err) != 0)
+	printf("Reading the cluster's state from %s\n", wish->target->repository);
+	if (kept_state_fetch(cli->client, cli_reporter(cli), wish, &kept, err) != 0)
 		return err->code;
 	if (!info->in_cluster)
 		return init_create_cluster(cli, &kept.backup, err);
@@ -177,16 +188,20 @@ int init_from_target(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__BackupTargetSpec *spec = NULL;
 	sw_automsg Pb__InfoReply *info = NULL;
 	sw_automsg Pb__Node *node = NULL;
+	Pb__KeptStateRequest wish = PB__KEPT_STATE_REQUEST__INIT;
 	sw_autoclose int lock_fd = -1;
 	int rc;
 
 	setvbuf(stdout, NULL, _IOLBF, 0); /* over ssh, the progress goes into a pipe */
 	/* The call comes before the lock, so that a host without an agent gets the usual advice. */
 	if ((rc = restore_check_is_on_host(cli, err)) != 0 ||
+	    (rc = init_read_state_time(cli, &wish.until_ms, err)) != 0 ||
 	    (rc = init_read_target(cli, &spec, err)) != 0 ||
-	    (rc = read_info(cli, &info, err)) != 0 ||
-	    (rc = wait_for_turn(cli, &lock_fd, err)) != 0 ||
-	    (rc = restore_cluster(cli, spec, err)) != 0 ||
+	    (rc = read_info(cli, &info, err)) != 0 || (rc = wait_for_turn(cli, &lock_fd, err)) != 0)
+		return rc;
+	wish.target = spec;
+	wish.origin = (char *)(cli_option_value(cli, "origin") ?: "");
+	if ((rc = restore_cluster(cli, &wish, err)) != 0 ||
 	    (rc = wait_for_own_node(cli, &node, err)) != 0)
 		return rc;
 	SW_ASSERT(node != NULL);

@@ -18,7 +18,11 @@ static int print_state(struct client *client, char *repository, char *password,
 
 	target.repository = repository;
 	target.password = password;
-	if (kept_state_fetch(client, &target, NULL, &state, err) != 0)
+	const struct reporter out = {.out = stdout, .out_fd = 1, .err = stderr, .command = "state"};
+	Pb__KeptStateRequest wish = PB__KEPT_STATE_REQUEST__INIT;
+
+	wish.target = &target;
+	if (kept_state_fetch(client, &out, &wish, &state, err) != 0)
 		return err->code;
 	sw_autofree char *text = backup_describe(&state.backup);
 

@@ -51,13 +51,36 @@ static void assert_expired(const struct kept_list *list, const char *origin, con
 	assert_int_equal(has_bulk, expects_bulk);
 }
 
-static const char *pick(const struct kept_list *list, const char *origin)
+static const char *pick_by(const struct kept_list *list, struct kept_wish wish)
 {
 	static struct sw_error err;
 	const struct kept_part *state;
 
-	return kept_list_pick_state(list, origin, "R", &state, &err) == 0 ? state->snapshot
-									  : err.msg;
+	return kept_list_pick_state(list, &wish, "R", &state, &err) == 0 ? state->snapshot
+									 : err.msg;
+}
+
+static const char *pick(const struct kept_list *list, const char *origin)
+{
+	return pick_by(list, (struct kept_wish){.origin = origin});
+}
+
+static void an_older_state_is_of_the_same_cluster(void **state)
+{
+	sw_auto(kept_list) struct kept_list list = {0};
+	char *damaged[] = {"s3"};
+
+	(void)state;
+	add_state(&list, "a", DAY_MS, NULL);
+	add_state(&list, "a-x", 2 * DAY_MS, NULL);
+	add_state(&list, "a", 3 * DAY_MS, NULL);
+	assert_string_equal(pick_by(&list, (struct kept_wish){.until_ms = 3 * DAY_MS}), "s3");
+	assert_string_equal(pick_by(&list, (struct kept_wish){.until_ms = 3 * DAY_MS - 1}), "s1");
+	assert_string_equal(pick_by(&list, (struct kept_wish){.damaged = damaged, .n_damaged = 1}),
+			    "s1");
+	assert_string_equal(pick_by(&list, (struct kept_wish){.until_ms = 1}),
+			    "R has no state that is early enough, but those of "
+			    "1970-01-02T00:00:00Z, 1970-01-04T00:00:00Z");
 }
 
 static void newest_state_does_not_depend_on_clocks(void **state)
@@ -272,6 +295,7 @@ static void problems_are_named(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(an_older_state_is_of_the_same_cluster),
 		cmocka_unit_test(newest_state_does_not_depend_on_clocks),
 		cmocka_unit_test(rehearsal_is_not_taken_for_production),
 		cmocka_unit_test(states_are_thinned_out),
