@@ -54,6 +54,10 @@ clean_up() {
 }
 trap clean_up EXIT
 
+use_current_restic() { # instead of the system's; call it before start_lab
+	[ -x "$repo_dir/build/restic/bin/restic" ] || { echo "skipped: no current restic in build/restic"; exit 77; }
+	PATH=$repo_dir/build/restic/bin:$PATH
+}
 start_lab() { # NODES MANAGERS [OPTION...]: NODES is the total number of nodes, including the managers
 	echo "== starting the lab (nodes: $1, managers: $2)"
 	"$lab_script" up --nodes "$1" --managers "$2" "${@:3}" ||
