@@ -147,8 +147,8 @@ bool wait_scope_is_pending(struct wait_scope *scope, uint64_t service_id)
 	return !p.condition.has_converged && !p.condition.failure.is_present;
 }
 
-/* The leader sends the snapshot, so what that lacks is not going to come. A stack may well be empty. */
-static bool has_lost_named_services(const struct wait_scope *scope)
+/* A stack may have no services at all. But a wait for named ones has not succeeded if it sees none. */
+static bool misses_named_services(const struct wait_scope *scope)
 {
 	bool names_services = scope->service_id != 0 || sw_strv_len(scope->names) > 0;
 
@@ -171,10 +171,8 @@ bool wait_scope_look(struct wait_scope *scope, uint64_t began_ms)
 	     ordered_map_next(&it) != NULL;)
 		if (wait_scope_is_pending(scope, it.key.first) && scope->pending_id == 0)
 			scope->pending_id = it.key.first;
-	if (scope->overtaken == NULL && has_lost_named_services(scope))
-		scope->overtaken = sw_strdup(
-			"another command has removed the service before this change converged");
-	return scope->overtaken != NULL || scope->pending_id == 0;
+	return scope->overtaken != NULL ||
+	       (scope->pending_id == 0 && !misses_named_services(scope));
 }
 
 void wait_scope_fini(struct wait_scope *scope)
