@@ -49,6 +49,8 @@ struct backup_wish {
 	int64_t until_ms;
 	bool is_project;       /* `volume` is a stack's name */
 	bool takes_any_origin; /* the origins are known to continue each other */
+	bool keeps_to_release; /* the backup's release is deployed too, so later data would not fit */
+	const char *target;    /* names the target of an empty list in messages; or NULL */
 };
 
 /** Picks the last snapshot that fits the wish. Fails rather than guess between origins. */

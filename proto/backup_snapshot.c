@@ -29,6 +29,13 @@ uint64_t snapshot_series_of(const Pb__BackupSnapshot *s, const char *member)
 	return item != NULL ? item->series : 0;
 }
 
+const char *snapshot_kind(const Pb__BackupSnapshot *s)
+{
+	if (s->is_extra)
+		return "extra";
+	return s->is_scheduled ? "scheduled" : "manual";
+}
+
 bool snapshot_is_complete_project(const Pb__BackupSnapshot *s)
 {
 	for (size_t i = 0; s->point != NULL && i < s->point->n_absent; i++)

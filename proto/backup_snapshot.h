@@ -10,6 +10,8 @@ bool snapshot_has(const Pb__BackupSnapshot *s, const char *member);
 const Pb__BackupItem *snapshot_find_item(const Pb__BackupSnapshot *s, const char *member);
 /** Returns 0 in the same cases. */
 uint64_t snapshot_series_of(const Pb__BackupSnapshot *s, const char *member);
+/** Returns "scheduled", "extra" or "manual". */
+const char *snapshot_kind(const Pb__BackupSnapshot *s);
 /** Whether it is a project's backup in which no data has failed. */
 bool snapshot_is_complete_project(const Pb__BackupSnapshot *s);
 /**

@@ -10,7 +10,7 @@
 
 /* A later release may add fields at the end. */
 enum { ITEM_KEY, ITEM_SERIES, ITEM_SERVICE, ITEM_SLOT, ITEM_PATH, ITEM_NODE, ITEM_TARGET, N_ITEM };
-enum { ITEM_IMAGE = N_ITEM }; /* since release 0.6 */
+enum { ITEM_IMAGE = N_ITEM, ITEM_CONTINUED }; /* since release 0.6 */
 enum { POINT_RELEASE, POINT_GENERATION, POINT_COMMIT, N_POINT };
 
 /* ---- writing ---- */
@@ -28,8 +28,9 @@ static char *format_item(const char *word, const Pb__BackupItem *item)
 	sw_autofree char *node = key_encode(item->node), *target = key_encode(item->target);
 	sw_autofree char *image = key_encode(item->image);
 
-	return sw_asprintf("%s=%s:%" PRIu64 ":%s:%u:%s:%s:%s:%s", word, key, item->series, service,
-			   item->slot, path, node, target, image);
+	return sw_asprintf("%s=%s:%" PRIu64 ":%s:%u:%s:%s:%s:%s%s", word, key, item->series,
+			   service, item->slot, path, node, target, image,
+			   item->is_continued ? ":continued" : "");
 }
 
 static void add_point(char ***tags, const Pb__ProjectPoint *point)
@@ -104,6 +105,8 @@ static Pb__BackupItem *parse_item(const char *text)
 	set_decoded(&item->target, fields[ITEM_TARGET]);
 	if (sw_strv_len(fields) > ITEM_IMAGE)
 		set_decoded(&item->image, fields[ITEM_IMAGE]);
+	if (sw_strv_len(fields) > ITEM_CONTINUED)
+		item->is_continued = sw_streq(fields[ITEM_CONTINUED], "continued");
 	return item;
 }
 

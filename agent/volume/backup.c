@@ -183,6 +183,7 @@ static Pb__BackupItem *describe_member(const Pb__VolumeGroup *g, const Pb__Group
 	item = item ?: msg_new(&pb__backup_item__descriptor);
 	msg_set_str(&item->name, m->name);
 	item->series = member_series(m);
+	item->is_continued = m->series != 0;
 	return item;
 }
 

@@ -1,4 +1,5 @@
 /* Brings a node's disk in line with a duty, by the steps of plan.h. */
+#include "agent/project/places.h"
 #include "agent/volume/holdings.h"
 #include "agent/volume/internal.h"
 #include "agent/volume/own_path.h"
@@ -210,6 +211,22 @@ void settle_describe_mirror(struct job *job)
 	plan_describe_instant(g, job->node_id, instants_ms, report);
 }
 
+/* Tasks may have mounted such a path until now, and then it has the writes that the restore undoes. */
+static void report_own_paths(struct job *job)
+{
+	const Pb__VolumeGroup *g = job->duty->group;
+
+	for (size_t i = 0; g->primary_id == job->node_id && i < g->n_members; i++) {
+		const Pb__GroupMember *m = g->members[i];
+		bool is_just_restored =
+			m->origin == PB__ORIGIN__ORIGIN_RESTORE && !m->is_established;
+
+		if (is_just_restored && *m->host_path != 0 && path_has_files(m->host_path))
+			msg_add_str(&job->report->own_paths, &job->report->n_own_paths,
+				    m->host_path);
+	}
+}
+
 /* A duty that bars containers from starting is on disk before anyone relies on that. */
 static int save_duty(const struct job *job, const char *path, const Pb__VolumeGroup *saved,
 		     struct sw_error *err)
@@ -242,6 +259,7 @@ int settle_run(struct job *job, struct worker *w, struct sw_error *err)
 		rc = settle_member(job, w, g->members[i], rc == 0 ? err : NULL) ?: rc;
 	remove_leftovers(job);
 	settle_describe_mirror(job);
+	report_own_paths(job);
 	return rc;
 }
 

@@ -1,4 +1,5 @@
 /* Reads a snapshot for a restore. That happens on a manager's node, from which the data is then sent. */
+#include "agent/project/marks.h"
 #include "agent/volume/internal.h"
 #include "agent/volume/repository.h"
 #include "agent/volume/room.h"
@@ -55,6 +56,8 @@ static const char *name_in(const json_t *snapshot, const char *member)
 /* Returns where the snapshot has the member, or NULL. The state directory may have been another. */
 static const char *find_path(const json_t *snapshot, const Pb__GroupMember *m)
 {
+	if (m->is_spared)
+		return NULL;
 	sw_autofree char *key = member_file_name(
 		*m->restored_from != 0 ? m->restored_from : name_in(snapshot, m->name));
 	sw_autofree char *suffix = sw_asprintf("/" AREA_MIRRORS "/%s/_data", key);
@@ -212,6 +215,21 @@ static int restore_into(struct job *job, const struct restic *r, const char *dir
 	return rc;
 }
 
+/* Without the mark, the node would conclude that containers have deleted the project's files. */
+static int make_empty_member(const Pb__GroupMember *m, const char *path, struct sw_error *err)
+{
+	if (sw_mkdir_p(path, 0755, err) != 0)
+		return err->code;
+	if (*m->name != '/')
+		return 0;
+	sw_autoclose int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd < 0)
+		return sw_fail_sys(err, errno, "can't open %s", path);
+	mark_as_new(fd, m->name);
+	return 0;
+}
+
 int unpack_snapshot(struct job *job, struct worker *w, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
@@ -244,18 +262,21 @@ int unpack_snapshot(struct job *job, struct worker *w, struct sw_error *err)
 		}
 	if ((rc = check_named_members(g, json_array_get(list, 0), err)) != 0)
 		return rc;
-	if (n_found == 0)
+	/* A project's restore may return a whole group to what the project sends. */
+	if (n_found == 0 && g->operation->n_joint_ids == 0)
 		return sw_fail(err, SW_ENOTFOUND, "the target has no such snapshot of the volume");
 	is_whole = n_found == json_array_size(json_object_get(json_array_get(list, 0), "paths"));
 	rc = sw_remove_tree(dir, err) ?: sw_mkdir_p(dir, 0700, err);
-	rc = rc ?: restore_into(job, &r, dir, &args, is_whole, &is_as_stored, err);
-	/* A member that has joined the group since the snapshot was taken begins empty. */
+	if (rc == 0 && n_found > 0)
+		rc = restore_into(job, &r, dir, &args, is_whole, &is_as_stored, err);
+	/* A member that the snapshot lacks is staged empty. If it is spared, that is never used. */
 	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
 		const char *path = find_path(json_array_get(list, 0), g->members[i]);
 		sw_autofree char *from = sw_asprintf("%s/tree%s", dir, path ?: ""),
 				 *to = unpack_path(c, g, (int)i);
 
-		rc = path != NULL ? sw_rename(from, to, err) : sw_mkdir_p(to, 0755, err);
+		rc = path != NULL ? sw_rename(from, to, err)
+				  : make_empty_member(g->members[i], to, err);
 	}
 	if (rc == 0) {
 		sw_autoclose int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -3,7 +3,6 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/backup_choice.h"
 #include "proto/msg.h"
 
 enum { POLL_MS = 50, LEADER_WAIT_MS = 60000, TARGETS_MAX = 16 };
@@ -27,6 +26,27 @@ static void add_targets(Pb__BackupItem *const *items, size_t n, char ***targets)
 	for (size_t i = 0; i < n && sw_strv_len(*targets) < TARGETS_MAX; i++)
 		if (*items[i]->target != 0 && !sw_strv_has(*targets, items[i]->target))
 			*targets = sw_strv_add(*targets, items[i]->target);
+}
+
+/* Moves another target's snapshots into the list. Each target's stay in their order. */
+static void merge_lists(Pb__StackBackupsReply *list, Pb__StackBackupsReply *other)
+{
+	size_t n = list->n_snapshots + other->n_snapshots;
+	Pb__BackupSnapshot **merged = sw_new_n(Pb__BackupSnapshot *, n + 1);
+
+	for (size_t i = 0, k = 0; i + k < n;) {
+		bool is_own_next = k == other->n_snapshots ||
+				   (i < list->n_snapshots &&
+				    list->snapshots[i]->time_ms <= other->snapshots[k]->time_ms);
+
+		merged[i + k] = is_own_next ? list->snapshots[i] : other->snapshots[k];
+		i += is_own_next;
+		k += !is_own_next;
+	}
+	free(list->snapshots);
+	list->snapshots = merged;
+	list->n_snapshots = n;
+	other->n_snapshots = 0;
 }
 
 int project_list_backups(struct client *client, const struct reporter *out, const char *stack,
@@ -58,7 +78,7 @@ int project_list_backups(struct client *client, const struct reporter *out, cons
 		if (list_in(client, out, stack, others[i], &more, &why) != 0)
 			reporter_warn(out, "can't list the backups in %s: %s", others[i], why.msg);
 		else
-			backup_list_merge(list, more);
+			merge_lists(list, more);
 	}
 	return 0;
 }

@@ -5,7 +5,10 @@
 #include "base/str.h"
 #include "cli/backup/kept_release.h"
 #include "cli/backup/project_calls.h"
+#include "cli/backup/restore_report.h"
 #include "cli/output/progress_line.h"
+#include "cli/output/question.h"
+#include "proto/backup_snapshot.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
@@ -20,60 +23,99 @@ struct restoring {
 	const struct reporter *out;
 	const struct project_wish *wish;
 	const char *stack; /* that gets the data */
-	Pb__StackBackupsReply *list;
-	struct backup_choice choice;
-	Pb__StackRestoreRequest request;
+	struct restore_table *table;
+	Pb__StackRestoreRequest *request;
 	Pb__StackRestoreReply *plan, *started;
 	bool has_deployed;
+	bool has_asked_for_release; /* that was the answer to the question */
 };
 
 static void restoring_fini(struct restoring *r)
 {
-	backup_choice_fini(&r->choice);
-	msg_free((ProtobufCMessage *)r->list);
+	msg_free((ProtobufCMessage *)r->request);
 	msg_free((ProtobufCMessage *)r->plan);
 	msg_free((ProtobufCMessage *)r->started);
 }
 
 /* ---- choosing ---- */
 
-static int check_earlier_data(const struct restoring *r, struct sw_error *err)
+void project_choice_fini(struct project_choice *choice)
 {
-	const struct backup_choice *c = &r->choice;
-	const struct project_wish *w = r->wish;
-	bool has_chosen = w->snapshot != NULL || w->until_ms != INT64_MAX || w->takes_latest;
+	restore_table_fini(&choice->table);
+	msg_free((ProtobufCMessage *)take_ptr(&choice->list));
+}
 
-	if (c->before_empty == NULL || w->snapshot != NULL)
-		return 0;
-	if (has_chosen || sw_wall_ms() - c->emptied_ms > DOUBT_AFTER_EMPTY_MS) {
-		reporter_warn(r->out,
-			      "%s started empty before %s. The last backup of its earlier data is "
-			      "%.8s, of %s",
-			      c->emptied, utc_text(c->emptied_ms).text, c->before_empty->id,
-			      utc_text(c->before_empty->time_ms).text);
-		return 0;
+int project_choose_backups(struct client *client, const struct reporter *out,
+			   const struct project_wish *w, struct project_choice *ret,
+			   struct sw_error *err)
+{
+	const struct backup_wish wish = {w->stack,           w->snapshot,
+					 w->origin,          w->until_ms,
+					 .is_project = true, .keeps_to_release = w->brings_release};
+
+	if (project_list_backups(client, out, w->stack, w->target, &ret->list, err) != 0)
+		return err->code;
+	return restore_table_make(ret->list, &wish, &ret->table, err);
+}
+
+/* Returns the row whose data has started empty last, or NULL. */
+static const struct restore_row *find_emptied_row(const struct restore_table *t)
+{
+	const struct restore_row *latest = NULL;
+
+	for (const struct restore_row *row = t->rows; row < t->rows + t->n_rows; row++) {
+		if (row->action != ROW_RESTORED || row->empty_start.before == NULL)
+			continue;
+		if (latest == NULL || row->empty_start.first_ms > latest->empty_start.first_ms)
+			latest = row;
 	}
+	return latest;
+}
+
+static bool has_started_empty_lately(const struct restoring *r, const struct restore_row *row)
+{
+	bool has_chosen =
+		r->wish->snapshot != NULL || r->wish->until_ms != INT64_MAX || r->wish->is_recovery;
+
+	return !has_chosen && row->action == ROW_RESTORED && row->empty_start.before != NULL &&
+	       sw_wall_ms() - row->empty_start.first_ms <= DOUBT_AFTER_EMPTY_MS;
+}
+
+static int refuse_two_sets(const struct restoring *r, const struct restore_row *row,
+			   struct sw_error *err)
+{
+	sw_autofree char *name = restore_row_display_name(row);
+	const Pb__BackupSnapshot *before = row->empty_start.before;
+
 	return sw_fail(err, SW_EPRECOND,
 		       "%.150s has started empty, so %s has backups of two sets of data. Add "
 		       "\"--snapshot %.8s\" for the earlier data, as of %s, or \"--snapshot %.8s\" "
 		       "for the new data, as of %s. \"swarmctl stack backups %s\" marks each "
 		       "empty start",
-		       c->emptied, w->stack, c->before_empty->id,
-		       utc_text(c->before_empty->time_ms).text, c->main->id,
-		       utc_text(c->main->time_ms).text, w->stack);
+		       name, r->wish->stack, before->id, utc_text(before->time_ms).text,
+		       row->chosen->id, utc_text(row->chosen->time_ms).text, r->wish->stack);
 }
 
-static int choose(struct restoring *r, struct sw_error *err)
+static int check_earlier_data(const struct restoring *r, struct sw_error *err)
 {
-	const struct project_wish *w = r->wish;
-	const struct backup_wish wish = {w->stack, w->snapshot, w->origin, w->until_ms};
-	int rc = project_list_backups(r->client, r->out, w->stack, w->target, &r->list, err);
+	const struct restore_table *t = r->table;
+	const struct restore_row *emptied = find_emptied_row(t);
 
-	if (rc == 0)
-		rc = backup_choose(r->list, &wish, &r->choice, err);
-	if (rc == 0)
-		rc = check_earlier_data(r, err);
-	return rc;
+	if (emptied == NULL || r->wish->snapshot != NULL)
+		return 0;
+	/* For data beside the main snapshot's, a script has always gone on. A person is asked later. */
+	for (const struct restore_row *row = t->rows; row < t->rows + t->n_rows; row++)
+		if (has_started_empty_lately(r, row) && snapshot_has(t->main, row->saved.name))
+			return refuse_two_sets(r, row, err);
+	sw_autofree char *name = restore_row_display_name(emptied);
+	const struct empty_start *start = &emptied->empty_start;
+
+	reporter_warn(
+		r->out,
+		"%s started empty before %s. The last backup of its earlier data is %.8s, of %s",
+		name, utc_text(start->first_ms).text, start->before->id,
+		utc_text(start->before->time_ms).text);
+	return 0;
 }
 
 /* ---- saying what will happen ---- */
@@ -82,14 +124,14 @@ static void describe_sources(const struct restoring *r)
 {
 	const char *verb = r->wish->is_dry_run ? "Would restore" : "Restoring";
 
-	for (size_t i = 0; i < r->choice.n_sources; i++) {
-		const Pb__BackupSnapshot *s = r->choice.sources[i]->snapshot;
+	for (size_t i = 0; i < r->request->n_sources; i++) {
+		const Pb__BackupSnapshot *s = r->request->sources[i]->snapshot;
 
 		fprintf(r->out->out, "%s snapshot %.8s in %s, of %s", i == 0 ? verb : "and", s->id,
 			s->target, utc_text(s->time_ms).text);
-		if (!sw_streq(s->host, r->list->origin))
+		if (!sw_streq(s->host, r->table->list->origin))
 			fprintf(r->out->out, ", from the cluster %s", s->host);
-		fputs(i + 1 < r->choice.n_sources ? ",\n" : ":\n", r->out->out);
+		fputs(i + 1 < r->request->n_sources ? ",\n" : ":\n", r->out->out);
 	}
 }
 
@@ -111,25 +153,6 @@ static void describe_plan(const struct restoring *r)
 	fflush(r->out->out);
 }
 
-static void warn_about_release(const struct restoring *r)
-{
-	const Pb__ProjectPoint *point = r->choice.main->point;
-	bool is_comparable = point != NULL && *point->release != 0 && *r->list->release != 0;
-
-	if (!is_comparable || r->wish->new_name != NULL || r->wish->brings_release ||
-	    sw_streq(point->release, r->list->release))
-		return;
-	sw_autofree char *commit =
-		*point->commit != 0 ? sw_asprintf(", commit %.12s", point->commit) : sw_strdup("");
-
-	reporter_warn(
-		r->out,
-		"another release of %s wrote this data (generation %llu%s), and the deployed "
-		"one may not be able to use it. If the target keeps releases, --release brings "
-		"that one back too",
-		r->stack, (unsigned long long)point->generation, commit);
-}
-
 static bool replaces_data(const Pb__StackRestoreReply *plan)
 {
 	for (size_t i = 0; i < plan->n_data; i++)
@@ -140,64 +163,108 @@ static bool replaces_data(const Pb__StackRestoreReply *plan)
 
 static void warn_about_backup(const struct restoring *r)
 {
-	const struct backup_choice *c = &r->choice;
+	const Pb__BackupSnapshot *first = r->request->sources[0]->snapshot;
 
-	if (c->n_sources > 1 || (c->main->point != NULL && c->main->point->is_apart))
+	if (r->request->n_sources > 1 || (first->point != NULL && first->point->is_apart))
 		reporter_warn(r->out, "the volumes were not backed up at one instant, so they may "
 				      "not match each other");
-	for (size_t i = 0; i < sw_strv_len(c->outdated); i++)
-		reporter_warn(r->out, "%s", c->outdated[i]);
 	if (r->wish->new_name != NULL && replaces_data(r->plan))
 		reporter_warn(r->out, "%s has data of its own, which this replaces", r->stack);
-	if (c->passed_over != NULL)
-		reporter_warn(r->out,
-			      "snapshot %.8s, of %s, is newer, but has only a part of the project",
-			      c->passed_over->id, utc_text(c->passed_over->time_ms).text);
-	if (r->wish->snapshot == NULL && backup_is_dated_ahead(c->main, sw_wall_ms()))
+	if (r->wish->snapshot == NULL && backup_is_dated_ahead(first, sw_wall_ms()))
 		reporter_warn(r->out,
 			      "snapshot %.8s is dated in the future, so a clock is or was wrong; "
 			      "\"swarmctl stack backups %s\" lists the others",
-			      c->main->id, r->wish->stack);
-	warn_about_release(r);
+			      first->id, r->wish->stack);
 }
 
-static bool is_named_in_a_doubt(const Pb__StackRestoreReply *plan, const char *name)
-{
-	sw_autofree char *phrase = sw_asprintf("lacks %s,", name);
+/* ---- asking ---- */
 
-	for (size_t i = 0; i < plan->n_doubts; i++)
-		if (strstr(plan->doubts[i], phrase) != NULL)
-			return true;
-	return false;
+struct doubts {
+	bool stop_scripts; /* the backup does not match the project */
+	bool concern_a_person;
+	bool concern_an_image;
+};
+
+static bool warn_if_any(const struct restoring *r, char *owned_sentence)
+{
+	sw_autofree char *sentence = owned_sentence;
+
+	if (sentence != NULL)
+		reporter_warn(r->out, "%s", sentence);
+	return sentence != NULL;
 }
 
-static int settle_doubts(const struct restoring *r, struct sw_error *err)
+static void raise_doubts_of_row(const struct restoring *r, const struct restore_row *row,
+				struct doubts *d)
 {
-	char *const *missing = r->choice.missing;
+	bool has_no_backup = row->action == ROW_STAYS || row->action == ROW_EMPTIED;
+	/* The leader speaks of the data that the services use now, if a backup could hold that. */
+	bool is_left_to_leader = row->is_present && r->plan->is_deployed &&
+				 row->data.state != PB__MOUNT_STATE__MOUNT_LEFT_OUT;
 
-	for (size_t i = 0; i < r->plan->n_doubts; i++)
-		reporter_warn(r->out, "%s", r->plan->doubts[i]);
-	for (size_t i = 0; i < sw_strv_len(missing); i++)
-		if (!is_named_in_a_doubt(r->plan, missing[i]))
-			reporter_warn(r->out, "there is no backup of %s from that time",
-				      missing[i]);
-	if ((r->plan->n_doubts == 0 && missing == NULL) || r->out->says_yes || r->wish->is_dry_run)
-		return 0;
-	if (!isatty(STDIN_FILENO))
+	(void)warn_if_any(r, restore_report_outdated(row));
+	d->concern_a_person |= warn_if_any(r, restore_report_passed_over(row));
+	d->concern_an_image |= warn_if_any(r, restore_report_other_image(row));
+	if (!is_left_to_leader)
+		(void)warn_if_any(r, restore_report_no_backup(row));
+	d->concern_a_person |= has_no_backup || has_started_empty_lately(r, row);
+	d->stop_scripts |= has_no_backup && row->absent != NULL;
+}
+
+static bool could_bring_release(const struct restoring *r)
+{
+	const Pb__ProjectPoint *point = r->table->main->point;
+	const struct project_wish *w = r->wish;
+
+	return point != NULL && *point->release != 0 && !w->brings_release && w->new_name == NULL &&
+	       !w->is_detached;
+}
+
+static int ask(struct restoring *r, const struct doubts *d, struct sw_error *err)
+{
+	bool offers_release = d->concern_an_image && could_bring_release(r);
+
+	if (d->stop_scripts && !isatty(STDIN_FILENO))
 		return sw_fail(
 			err, SW_EPRECOND,
 			"nothing was restored, because the backup does not match the project, "
 			"and there is no terminal to ask on. To restore all the same, add --yes");
-	if (!reporter_confirm(r->out, "Restore all the same?"))
-		return sw_fail(err, SW_ECANCELED, "nothing was restored");
-	return 0;
+	if (d->stop_scripts && !(offers_release && question_is_possible(r->out)))
+		return reporter_confirm(r->out, "Restore all the same?")
+			       ? 0
+			       : sw_fail(err, SW_ECANCELED, "nothing was restored");
+	enum restore_answer answer = restore_report_ask(r->out, offers_release, d->stop_scripts);
+
+	r->has_asked_for_release = answer == RESTORE_WITH_RELEASE;
+	return answer == RESTORE_GO_ON ? 0 : sw_fail(err, SW_ECANCELED, "nothing was restored");
+}
+
+static int settle_doubts(struct restoring *r, struct sw_error *err)
+{
+	struct doubts d = {.stop_scripts = r->plan->n_doubts > 0};
+
+	restore_table_take_plan(r->table, r->plan);
+	restore_report_print(r->out, &r->table, 1);
+	for (size_t i = 0; i < r->table->n_rows; i++)
+		raise_doubts_of_row(r, &r->table->rows[i], &d);
+	if (d.concern_an_image && could_bring_release(r))
+		reporter_warn(r->out,
+			      "if the target keeps releases, --release also brings back the "
+			      "release that wrote the data");
+	for (size_t i = 0; i < r->plan->n_doubts; i++)
+		reporter_warn(r->out, "%s", r->plan->doubts[i]);
+	bool has_any = d.stop_scripts || d.concern_a_person || d.concern_an_image;
+
+	if (!has_any || r->out->says_yes || r->wish->is_dry_run)
+		return 0;
+	return ask(r, &d, err);
 }
 
 /* ---- the release ---- */
 
 static int fetch_release(const struct restoring *r, struct sw_error *err)
 {
-	const Pb__BackupSnapshot *s = r->choice.main;
+	const Pb__BackupSnapshot *s = r->table->main;
 	sw_autostrv char **lacks = NULL;
 
 	if (s->point == NULL || *s->point->release == 0)
@@ -227,7 +294,7 @@ static int fetch_release(const struct restoring *r, struct sw_error *err)
 
 static int deploy_release(struct restoring *r, struct sw_error *err)
 {
-	const Pb__BackupSnapshot *s = r->choice.main;
+	const Pb__BackupSnapshot *s = r->table->main;
 	sw_automsg Pb__StackApplyReply *deployed = NULL;
 	int rc = kept_release_deploy(r->client, r->out, s->target, r->stack, s->point->release,
 				     &deployed, err);
@@ -329,6 +396,8 @@ static int await_data_in_place(const struct restoring *r, uint64_t group_id, str
 				"services wait for that (swarmctl status)",
 				s->primary, name);
 	}
+	if (rc == 0 && s->group != NULL)
+		restore_report_own_paths(r->out, s);
 	return rc;
 }
 
@@ -359,45 +428,70 @@ static int follow(struct restoring *r, struct sw_error *err)
 
 static int make_plan(struct restoring *r, struct sw_error *err)
 {
-	r->request.stack = (char *)r->wish->stack;
-	r->request.new_name = (char *)(r->wish->new_name ?: "");
-	r->request.sources = r->choice.sources;
-	r->request.n_sources = r->choice.n_sources;
-	r->request.brings_release = r->wish->brings_release;
-	r->request.dry_run = true;
-	return client_call(r->client, METHOD_StackRestore, &r->request.base, &r->plan, err);
+	msg_set_str(&r->request->stack, r->wish->stack);
+	msg_set_str(&r->request->new_name, r->wish->new_name ?: "");
+	r->request->brings_release = r->wish->brings_release;
+	r->request->dry_run = true;
+	return client_call(r->client, METHOD_StackRestore, &r->request->base, &r->plan, err);
 }
 
 static int begin(struct restoring *r, struct sw_error *err)
 {
-	r->request.dry_run = false;
-	r->request.accepted = r->plan->doubts;
-	r->request.n_accepted = r->plan->n_doubts;
-	return client_call(r->client, METHOD_StackRestore, &r->request.base, &r->started, err);
+	r->request->dry_run = false;
+	for (size_t i = 0; i < r->plan->n_doubts; i++)
+		msg_add_str(&r->request->accepted, &r->request->n_accepted, r->plan->doubts[i]);
+	return client_call(r->client, METHOD_StackRestore, &r->request->base, &r->started, err);
+}
+
+static int restore(struct restoring *r, struct sw_error *err)
+{
+	r->stack = r->wish->new_name ?: r->wish->stack;
+	r->request = msg_new(&pb__stack_restore_request__descriptor);
+	restore_table_add_sources(r->table, r->request);
+	if (r->request->n_sources == 0 && r->wish->is_recovery)
+		return 0; /* other projects bring all of its data back */
+	int rc = check_earlier_data(r, err) ?: make_plan(r, err);
+
+	if (rc != 0)
+		return rc;
+	if (r->plan->was_under_way) {
+		fprintf(r->out->out, "Snapshot %.8s is being restored already.\n",
+			r->table->main->id);
+		fflush(r->out->out);
+	} else {
+		describe_plan(r);
+		warn_about_backup(r);
+		rc = r->wish->is_recovery ? 0 : settle_doubts(r, err);
+	}
+	if (rc == 0 && r->wish->brings_release)
+		rc = fetch_release(r, err);
+	if (rc != 0 || r->wish->is_dry_run || (rc = begin(r, err)) != 0)
+		return rc;
+	return r->wish->is_detached ? 0 : follow(r, err);
+}
+
+int project_restore_chosen(struct client *client, const struct reporter *out,
+			   const struct project_wish *wish, struct project_choice *choice,
+			   struct sw_error *err)
+{
+	sw_auto(restoring) struct restoring r = {client, out, wish, .table = &choice->table};
+	int rc = restore(&r, err);
+
+	if (!r.has_asked_for_release)
+		return rc;
+	struct project_wish with_release = *wish;
+
+	with_release.brings_release = true;
+	with_release.snapshot = choice->table.main->id;
+	return project_restore(client, out, &with_release, err);
 }
 
 int project_restore(struct client *client, const struct reporter *out,
 		    const struct project_wish *wish, struct sw_error *err)
 {
-	sw_auto(restoring) struct restoring r = {client, out, wish, wish->new_name ?: wish->stack,
-						 .request = PB__STACK_RESTORE_REQUEST__INIT};
-	int rc = choose(&r, err) ?: make_plan(&r, err);
+	sw_auto(project_choice) struct project_choice choice = {0};
 
-	if (rc != 0)
-		return rc;
-	if (r.plan->was_under_way) {
-		fprintf(out->out, "Snapshot %.8s is being restored already.\n", r.choice.main->id);
-		fflush(out->out);
-	} else {
-		describe_plan(&r);
-		warn_about_backup(&r);
-		rc = settle_doubts(&r, err);
-	}
-	if (rc == 0 && wish->brings_release)
-		rc = fetch_release(&r, err);
-	if (rc == 0 && wish->on_chosen != NULL)
-		wish->on_chosen(wish->arg, &r.choice);
-	if (rc != 0 || wish->is_dry_run || (rc = begin(&r, err)) != 0)
-		return rc;
-	return wish->is_detached ? 0 : follow(&r, err);
+	if (project_choose_backups(client, out, wish, &choice, err) != 0)
+		return err->code;
+	return project_restore_chosen(client, out, wish, &choice, err);
 }

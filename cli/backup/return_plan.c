@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/restore_report.h"
 #include "proto/backup_rules.h"
 #include "proto/backup_snapshot.h"
 #include "proto/cluster_pause.h"
@@ -127,6 +128,30 @@ struct project_return return_plan_project(const struct return_facts *f, const ch
 	return plan;
 }
 
+static bool is_live_for_another(const struct return_facts *f, const char *project, const char *name)
+{
+	for (size_t i = 0; i < f->copies.n_items; i++) {
+		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)f->copies.items[i];
+
+		if (!sw_streq(c->name, name) || c->unchanged || !is_node_up(f, c->node_id))
+			continue;
+		const Pb__VolumeGroup *g = cli_find_by_id(&f->groups, c->group_id);
+
+		/* The project's own restore may have been interrupted, and is then followed. */
+		if (g == NULL || !sw_streq(group_operation(g)->project, project))
+			return true;
+	}
+	return false;
+}
+
+void return_spare_live_data(const struct return_facts *f, const char *project,
+			    struct restore_table *table)
+{
+	for (size_t i = 0; i < table->n_rows; i++)
+		if (is_live_for_another(f, project, restore_row_name(&table->rows[i])))
+			table->rows[i].action = ROW_CLAIMED;
+}
+
 /* ---- what is missing ---- */
 
 void return_gaps_fini(struct return_gaps *gaps)
@@ -143,6 +168,42 @@ void return_gaps_add(struct return_gaps *gaps, char *owned_what, char *owned_nex
 	}
 	free(owned_what);
 	free(owned_next_step);
+}
+
+/* Does nothing if `owned_sentence` is NULL. */
+static void add_gap_of_row(struct return_gaps *gaps, char *owned_sentence, char *owned_next_step)
+{
+	sw_autofree char *sentence = owned_sentence, *next_step = owned_next_step;
+
+	if (sentence != NULL)
+		return_gaps_add(gaps, sw_asprintf("%s.", sentence), take_ptr(&next_step));
+}
+
+void return_add_gaps_of_table(struct return_gaps *gaps, const char *project,
+			      const struct restore_table *table, bool is_deployed)
+{
+	for (size_t i = 0; i < table->n_rows; i++) {
+		const struct restore_row *row = &table->rows[i];
+
+		add_gap_of_row(
+			gaps, restore_report_outdated(row),
+			sw_strdup("If that target can be brought back, restore the volume from "
+				  "it with \"swarmctl volume restore\"."));
+		if (row->passed_over != NULL)
+			add_gap_of_row(
+				gaps, restore_report_passed_over(row),
+				sw_asprintf(
+					"To see what taking it would change, run: swarmctl stack "
+					"restore --dry-run --snapshot %.8s %s",
+					row->passed_over->id, project));
+		if (is_deployed || row->action != ROW_STAYS || row->passed_over != NULL)
+			continue;
+		sw_autofree char *name = restore_row_display_name(row);
+
+		return_gaps_add(
+			gaps, sw_asprintf("The data %s of %s has no backup.", name, project),
+			sw_asprintf("When you deploy %s, it starts without those files.", project));
+	}
 }
 
 /* Data that one slot of a service mounts. */
@@ -303,6 +364,23 @@ static bool judge_host_path(const struct use *u, struct return_gaps *gaps)
 	return true;
 }
 
+static bool is_written_by_global_service(const struct use *u)
+{
+	const Pb__Mount *m = u->service->spec->task->container->mounts[u->tie->mount_index];
+
+	return u->stack != NULL && service_is_global(u->service) && u->tie->kind == TIE_VOLUME &&
+	       !m->read_only;
+}
+
+/* Returns whether the volume is missing. The managers have no record of what such a service writes. */
+static bool judge_global_volume(const struct use *u, struct return_gaps *gaps)
+{
+	if (has_backup(u))
+		return false; /* another service shares it, and that one is judged */
+	add_data_without_backup(u, /* is_on_lost_node */ false, gaps);
+	return true;
+}
+
 static bool judge_slot(struct use u, struct return_gaps *gaps)
 {
 	sw_auto(ties) struct ties mounted = ties_mounted_by(u.service, u.slot);
@@ -317,8 +395,43 @@ static bool judge_slot(struct use u, struct return_gaps *gaps)
 
 		if (is_data && judge_data(&u, gaps))
 			is_any_missing = true;
+		else if (is_written_by_global_service(&u))
+			is_any_missing |= judge_global_volume(&u, gaps);
 		else if (tie_is_host_path(u.tie->name))
 			is_any_missing |= judge_host_path(&u, gaps);
+	}
+	return is_any_missing;
+}
+
+/* No service mounts what only one-off commands have written. The project's last backup names it. */
+static bool judge_left_out_data(const struct return_facts *f, const Pb__Stack *stack,
+				struct return_gaps *gaps)
+{
+	const Pb__BackupSnapshot *s = find_project_backup(f, stack->name);
+	bool is_any_missing = false;
+
+	for (size_t i = 0; s != NULL && i < s->point->n_unsaved; i++) {
+		const Pb__BackupItem *item = s->point->unsaved[i];
+		const struct tie tie = {item->name};
+		const struct use u = {f, stack, .tie = &tie};
+
+		if (item->state != PB__MOUNT_STATE__MOUNT_LEFT_OUT || *item->service != 0)
+			continue;
+		const struct whereabouts w = find_whereabouts(&u);
+		sw_autofree char *name = member_display_name(item->name);
+		sw_autofree char *forget = tie_command("forget", item->name);
+
+		if (w.is_here)
+			continue;
+		is_any_missing = true;
+		return_gaps_add(
+			gaps,
+			sw_asprintf("The %s %s of %s has no backup.", tie_noun(item->name), name,
+				    stack->name),
+			sw_asprintf("To start without its files, run: %s%s" CLUSTER_START_COMMAND
+				    " %s",
+				    w.is_on_lost_node ? forget : "",
+				    w.is_on_lost_node ? " && " : "", stack->name));
 	}
 	return is_any_missing;
 }
@@ -339,6 +452,8 @@ bool return_find_missing_data(const struct return_facts *f, const Pb__Stack *sta
 		for (uint32_t slot = 1; slot <= n_slots && slot <= SLOTS_MAX; slot++)
 			is_any_missing |= judge_slot((struct use){f, stack, s, slot}, gaps);
 	}
+	if (stack != NULL)
+		is_any_missing |= judge_left_out_data(f, stack, gaps);
 	return is_any_missing;
 }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "cli/client/client.h"
+#include "proto/restore_table.h"
 
 /** What the restored cluster has, and the last snapshot of each volume and origin in the target. */
 struct return_facts {
@@ -29,12 +30,25 @@ struct project_return {
 };
 struct project_return return_plan_project(const struct return_facts *f, const char *project);
 
+/**
+ * Takes out the rows whose data another project has on the new cluster already. That project may have
+ * started during an earlier run of the command.
+ */
+void return_spare_live_data(const struct return_facts *f, const char *project,
+			    struct restore_table *table);
+
 /** Things that were not restored. Each has a sentence, and one about its next step. */
 struct return_gaps {
 	char **what, **next_steps;
 };
 void return_gaps_fini(struct return_gaps *gaps);
 void return_gaps_add(struct return_gaps *gaps, char *owned_what, char *owned_next_step);
+/**
+ * Adds the backups that the table passes over. For a project that is not deployed, also adds the data
+ * that has none; return_find_missing_data does that for the others.
+ */
+void return_add_gaps_of_table(struct return_gaps *gaps, const char *project,
+			      const struct restore_table *table, bool is_deployed);
 /**
  * Adds the data that the stack's services lack, and returns whether there is any. If `stack` is NULL,
  * this is about the services that are in no stack.

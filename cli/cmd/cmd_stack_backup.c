@@ -6,7 +6,7 @@
 #include "cli/backup/project_calls.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/progress_line.h"
-#include "proto/backup_choice.h"
+#include "proto/backup_series.h"
 #include "proto/backup_snapshot.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
@@ -248,6 +248,9 @@ static json_t *describe_coverage(const Pb__BackupSnapshot *s, const char *stack)
 	}
 	for (size_t i = 0; i < s->point->n_absent; i++)
 		add_name(&lacking, s->point->absent[i]);
+	for (size_t i = 0; i < s->point->n_unsaved; i++)
+		if (s->point->unsaved[i]->state == PB__MOUNT_STATE__MOUNT_LEFT_OUT)
+			add_name(&lacking, s->point->unsaved[i]);
 	return json_sprintf("%s%s, %s", lacking.len > 0 ? "all but " : "all data",
 			    sw_buf_str(&lacking),
 			    s->point->is_apart ? "not of one instant" : "of one instant");
@@ -283,10 +286,9 @@ static json_t *make_row(const Pb__StackBackupsReply *list, size_t index, const c
 				      sw_streq(s->host, list->origin) ? " (this cluster)" : "");
 
 	return json_pack("{ss, ss, ss, ss, so?, so?, so?, so?}", "ID", id, "Time",
-			 utc_text(s->time_ms).text, "Target", s->target, "Kind",
-			 s->is_scheduled ? "scheduled" : "manual", "Origin", origin, "Generation",
-			 describe_release(s->point), "Holds", describe_content(list, index, stack),
-			 "Volumes", list_volumes(s));
+			 utc_text(s->time_ms).text, "Target", s->target, "Kind", snapshot_kind(s),
+			 "Origin", origin, "Generation", describe_release(s->point), "Holds",
+			 describe_content(list, index, stack), "Volumes", list_volumes(s));
 }
 
 int cmd_stack_backups(struct cli *cli, struct sw_error *err)

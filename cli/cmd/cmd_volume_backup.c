@@ -7,6 +7,8 @@
 #include "base/str.h"
 #include "cli/backup/credentials.h"
 #include "cli/backup/project_calls.h"
+#include "cli/backup/project_restore.h"
+#include "cli/backup/restore_report.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/names/offer.h"
 #include "cli/output/human.h"
@@ -300,8 +302,7 @@ int cmd_volume_backups(struct cli *cli, struct sw_error *err)
 
 		json_array_append_new(rows, json_pack("{ss, ss, ss, ss, ss, ss}", "ID", id, "Time",
 						      volume_format_time(s->time_ms, time),
-						      "Target", r->target, "Kind",
-						      s->is_scheduled ? "scheduled" : "manual",
+						      "Target", r->target, "Kind", snapshot_kind(s),
 						      "Origin", origin, "Volumes", volumes));
 	}
 	if (rc == 0 && r->n_snapshots == 0)
@@ -331,69 +332,87 @@ int volume_read_time_limit(const struct cli *cli, int64_t *ret_ms, struct sw_err
 	return 0;
 }
 
-/* A script gets the latest backup all the same, as in earlier releases. */
-static void warn_of_earlier_data(const Pb__VolumeBackupsReply *r, const Pb__BackupSnapshot *chosen)
+/* With --as, or if the volume is gone, the restore brings back that one volume and replaces nothing. */
+static Pb__StackBackupsReply *list_for_table(const Pb__VolumeBackupsReply *r, bool is_alone)
 {
-	uint64_t series = snapshot_series_of(chosen, r->member);
-	const Pb__BackupSnapshot *earlier = NULL;
-	sw_autofree char *name = member_display_name(r->member);
+	Pb__StackBackupsReply *list = msg_new(&pb__stack_backups_reply__descriptor);
+	bool replaces_group = !is_alone && r->n_members > 0;
 
-	for (size_t i = 0; snapshot_series_of(r->snapshots[i], r->member) != series; i++)
-		if (sw_streq(r->snapshots[i]->host, chosen->host) &&
-		    snapshot_series_of(r->snapshots[i], r->member) != 0)
-			earlier = r->snapshots[i];
-	if (series != 0 && earlier != NULL)
-		cli_warn("%s has started empty since snapshot %.8s, of %s. For its earlier data, "
-			 "add "
-			 "\"--snapshot %.8s\"",
-			 name, earlier->id, utc_text(earlier->time_ms).text, earlier->id);
+	msg_set_str(&list->origin, r->origin);
+	for (size_t i = 0; i < r->n_snapshots; i++) {
+		Pb__BackupSnapshot *s = msg_clone_of(Pb__BackupSnapshot, r->snapshots[i]);
+
+		msg_set_str(&s->target, r->target);
+		msg_add(&list->snapshots, &list->n_snapshots, s);
+	}
+	for (size_t i = 0; i < (replaces_group ? r->n_members : 1); i++) {
+		/* A leader of release 0.5 only names the members. */
+		bool is_described = replaces_group && i < r->n_data;
+		Pb__BackupItem *item = is_described ? msg_clone(&r->data[i]->base)
+						    : msg_new(&pb__backup_item__descriptor);
+
+		msg_set_str(&item->name, replaces_group ? r->members[i] : r->member);
+		msg_add(&list->data, &list->n_data, item);
+	}
+	return list;
 }
 
-static int pick_snapshot(const struct cli *cli, const Pb__VolumeBackupsReply *r,
-			 const Pb__BackupSnapshot **ret, struct sw_error *err)
+static int make_table(const struct cli *cli, const Pb__VolumeBackupsReply *r,
+		      struct project_choice *ret, struct sw_error *err)
 {
 	struct backup_wish wish = {cli->args[0], cli_option_value(cli, "snapshot"),
-				   cli_option_value(cli, "origin")};
-	int rc =
-		volume_read_time_limit(cli, &wish.until_ms, err) ?: backup_pick(r, &wish, ret, err);
+				   cli_option_value(cli, "origin"), .target = r->target};
 
-	if (rc == 0 && wish.snapshot == NULL)
-		warn_of_earlier_data(r, *ret);
-	return rc;
+	if (volume_read_time_limit(cli, &wish.until_ms, err) != 0)
+		return err->code;
+	ret->list = list_for_table(r, !sw_is_empty(cli_option_value(cli, "as")));
+	return restore_table_make(ret->list, &wish, &ret->table, err);
 }
 
-static bool is_among(const char *name, char *const *names, size_t n)
+/* Returns true if a person should be asked. A script gets the chosen backup all the same. */
+static bool warn_about_row(const struct cli *cli, const struct restore_row *row)
 {
-	size_t n_corresponding = 0;
+	sw_autofree char *name = restore_row_display_name(row);
+	sw_autofree char *other_image = restore_report_other_image(row);
+	const Pb__BackupSnapshot *earlier = row->empty_start.before;
+	bool has_two_sets = earlier != NULL && cli_option_value(cli, "snapshot") == NULL;
 
-	for (size_t i = 0; i < n; i++) {
-		if (sw_streq(names[i], name))
+	if (other_image != NULL)
+		cli_warn("%s", other_image);
+	if (has_two_sets)
+		cli_warn("%s has started empty since snapshot %.8s, of %s. For its earlier data, "
+			 "add \"--snapshot %.8s\"",
+			 name, earlier->id, utc_text(earlier->time_ms).text, earlier->id);
+	return other_image != NULL || has_two_sets;
+}
+
+static bool is_restored(const struct restore_table *t, const char *member)
+{
+	for (size_t i = 0; i < t->n_rows; i++)
+		if (t->rows[i].action == ROW_RESTORED && sw_streq(t->rows[i].saved.name, member))
 			return true;
-		n_corresponding += anonymous_volumes_correspond(names[i], name);
-	}
-	return n_corresponding == 1;
+	return false;
 }
 
 /* Says what the restore does beyond what was asked for. Returns true if that needs consent. */
-static bool warn_about_scope(const Pb__VolumeBackupsReply *r, const Pb__BackupSnapshot *s)
+static bool warn_about_scope(const Pb__VolumeBackupsReply *r, const struct restore_table *t)
 {
 	sw_autofree char *group = join_members(r->members, r->n_members);
 	bool needs_consent = r->n_others > 0;
 
-	for (size_t i = 0; i < s->n_members; i++) {
-		sw_autofree char *name = member_display_name(s->members[i]);
+	for (size_t i = 0; i < t->main->n_members; i++) {
+		sw_autofree char *name = member_display_name(t->main->members[i]);
 
-		if (!sw_streq(s->members[i], r->member) &&
-		    !is_among(s->members[i], r->members, r->n_members))
+		if (!is_restored(t, t->main->members[i]))
 			cli_warn("the backup also holds %s, which needs a restore of its own",
 				 name);
 	}
 	for (size_t i = 0; i < r->n_others; i++)
 		cli_warn("the restore replaces %s, and so affects %s", group, r->others[i]);
-	for (size_t i = 0; i < r->n_members; i++) {
-		sw_autofree char *name = member_display_name(r->members[i]);
+	for (size_t i = 0; i < t->n_rows; i++) {
+		sw_autofree char *name = member_display_name(t->rows[i].data.name);
 
-		if (is_among(r->members[i], s->members, s->n_members))
+		if (t->rows[i].action != ROW_EMPTIED)
 			continue;
 		cli_warn("the backup lacks %s, which will be empty; its present data is kept",
 			 name);
@@ -420,14 +439,34 @@ static int ask_for_consent(const struct cli *cli, struct sw_error *err)
 	return 0;
 }
 
+static int review_table(struct cli *cli, const Pb__VolumeBackupsReply *r, struct restore_table *t,
+			struct sw_error *err)
+{
+	bool replaces_nothing = !sw_is_empty(cli_option_value(cli, "as"));
+	bool concerns_a_person = false;
+
+	restore_report_print(cli_reporter(cli), &t, 1);
+	for (size_t i = 0; i < t->n_rows; i++)
+		concerns_a_person |= warn_about_row(cli, &t->rows[i]);
+	if (replaces_nothing)
+		return 0;
+	if (warn_about_scope(r, t))
+		return ask_for_consent(cli, err);
+	if (concerns_a_person && restore_report_ask(cli_reporter(cli), /* offers_release */ false,
+						    /* stops_unanswered */ false) != RESTORE_GO_ON)
+		return sw_fail(err, SW_ECANCELED, "nothing was restored");
+	return 0;
+}
+
 int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 {
 	Pb__VolumeRestoreRequest request = PB__VOLUME_RESTORE_REQUEST__INIT;
 	sw_automsg Pb__VolumeBackupsReply *backups = NULL;
 	sw_automsg Pb__VolumeReply *started = NULL;
-	const Pb__BackupSnapshot *snapshot = NULL;
+	sw_auto(project_choice) struct project_choice choice = {0};
 	int rc = volume_check_timeout(cli, err) ?: fetch_backups(cli, &backups, err)
-			 ?: pick_snapshot(cli, backups, &snapshot, err);
+			 ?: make_table(cli, backups, &choice, err);
+	const Pb__BackupSnapshot *snapshot = choice.table.main;
 	char time[32];
 
 	if (rc != 0 || snapshot == NULL)
@@ -447,9 +486,11 @@ int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 		request.agreed_members =
 			backups->n_members > 0 ? backups->members : &backups->member;
 		request.n_agreed_members = backups->n_members ?: 1;
-		if (warn_about_scope(backups, snapshot) && (rc = ask_for_consent(cli, err)) != 0)
-			return rc;
+		request.items = snapshot->items;
+		request.n_items = snapshot->n_items;
 	}
+	if ((rc = review_table(cli, backups, &choice.table, err)) != 0)
+		return rc;
 	if ((rc = cli_call_rpc(cli, METHOD_VolumeRestore, &request.base, &started, err)) != 0)
 		return rc;
 	printf("Restoring snapshot %.8s, of %s", snapshot->id,

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/backup/project_calls.h"
+#include "cli/backup/restore_report.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/wait.h"
 #include "cli/output/progress_line.h"
@@ -133,6 +134,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 			if (group_is_established(g) && *s->waiting == 0) {
 				progress_line_fini(&progress);
 				print_outcome(name, s);
+				restore_report_own_paths(cli_reporter(cli), s);
 				return 0;
 			}
 			msg_cleanup(&done);

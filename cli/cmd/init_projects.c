@@ -8,10 +8,17 @@
 #include "base/mem.h"
 #include "cli/backup/kept_release.h"
 #include "cli/backup/project_restore.h"
+#include "cli/backup/restore_report.h"
 #include "cli/backup/return_plan.h"
 #include "cli/deploy/wait.h"
 #include "proto/cluster_pause.h"
 #include "proto/msg.h"
+
+struct returning_project {
+	const char *name;
+	struct project_wish wish;
+	struct project_choice choice; /* its table is empty unless there is data to restore */
+};
 
 struct comeback {
 	struct cli *cli;
@@ -21,6 +28,10 @@ struct comeback {
 	Pb__StackBackupsReply *backups;
 	struct return_facts facts;
 	struct return_gaps gaps;
+	char **names; /* of the projects */
+	struct returning_project *projects;
+	struct restore_table **tables; /* those of the projects */
+	size_t n_projects;
 	char **failed;    /* the projects whose data or release could not be restored */
 	char **unfit;     /* those that may start, but whose services can't all come up */
 	size_t n_running; /* projects */
@@ -43,6 +54,11 @@ static void comeback_fini(struct comeback *x)
 	forget_cluster(x);
 	msg_cleanup(&x->backups);
 	return_gaps_fini(&x->gaps);
+	for (size_t i = 0; i < x->n_projects; i++)
+		project_choice_fini(&x->projects[i].choice);
+	free(x->projects);
+	free(x->tables);
+	sw_strv_free(x->names);
 	sw_strv_free(x->failed);
 	sw_strv_free(x->unfit);
 }
@@ -126,84 +142,143 @@ static int restore_release(struct comeback *x, const char *project,
 
 	if (plan->release == NULL)
 		return plan->stack != NULL ? fetch_release(x, project, NULL, err) : 0;
-	printf("Its last backup has a later release than the cluster's state. Deploying that.\n");
+	printf("The last backup of %s has a later release than the cluster's state. Deploying "
+	       "that.\n",
+	       project);
 	return fetch_release(x, project, plan->release, err)
 		       ?: kept_release_deploy(x->cli->client, cli_reporter(x->cli), x->target,
 					      project, plan->release, &reply, err);
 }
 
-static void note_outdated_data(void *arg, const struct backup_choice *choice)
+static bool is_held(const struct comeback *x, const struct project_return *plan)
 {
-	struct comeback *x = arg;
-
-	for (size_t i = 0; i < sw_strv_len(choice->outdated); i++)
-		return_gaps_add(
-			&x->gaps, sw_asprintf("%s.", choice->outdated[i]),
-			sw_strdup("If that target can be brought back, restore the volume from it "
-				  "with \"swarmctl volume restore\"."));
+	return plan->stack != NULL && cluster_holds_stack(x->facts.cluster, plan->stack->id);
 }
 
-/* Every doubt is accepted, since nothing is there to replace. What is missing afterward is listed. */
-static int restore_data(struct comeback *x, const char *project, const struct project_return *plan,
-			struct sw_error *err)
+/* The project may have named another target, which was lost along with its node. */
+static bool fall_back_to_own_target(struct comeback *x, struct returning_project *p,
+				    const struct sw_error *why)
 {
-	struct project_wish wish = {.stack = project, .until_ms = INT64_MAX, .takes_latest = true};
-	struct reporter *out = cli_reporter(x->cli);
-	bool said_yes = out->says_yes;
+	bool has_backup_here = return_plan_project(&x->facts, p->name).origin != NULL;
+
+	if (why->code == SW_ECANCELED || !x->has_other_targets || p->wish.target != NULL ||
+	    !has_backup_here)
+		return false;
+	cli_warn("%s. Trying with %s alone", why->msg, x->target);
+	p->wish.target = x->target;
+	return true;
+}
+
+static int choose_data(struct comeback *x, struct returning_project *p, struct sw_error *err)
+{
 	int rc;
 
-	if (!plan->needs_data)
-		return 0;
-	wish.on_chosen = note_outdated_data;
-	wish.arg = x;
-	wish.origin = plan->has_foreign_backups ? plan->origin : NULL;
-	wish.target = plan->stack == NULL ? x->target : NULL;
-	out->says_yes = true;
-	rc = project_restore(x->cli->client, out, &wish, err);
-	/* The project may have named another target, which was lost along with its node. */
-	bool may_try_alone = x->has_other_targets && wish.target == NULL && plan->origin != NULL;
-
-	if (rc != 0 && rc != SW_ECANCELED && may_try_alone) {
-		cli_warn("%s. Trying with %s alone", err->msg, x->target);
-		wish.target = x->target;
-		rc = project_restore(x->cli->client, out, &wish, err);
-	}
-	out->says_yes = said_yes;
-	if (rc == 0 || plan->origin != NULL)
-		return rc;
-	/* The target has no backup of the project, which may well have no data. That is judged later. */
-	if (rc != SW_ENOTFOUND && rc != SW_EINVAL)
-		cli_warn("%s", err->msg);
-	return 0;
+	do {
+		project_choice_fini(&p->choice);
+		rc = project_choose_backups(x->cli->client, cli_reporter(x->cli), &p->wish,
+					    &p->choice, err);
+	} while (rc != 0 && fall_back_to_own_target(x, p, err));
+	if (rc == 0)
+		return_spare_live_data(&x->facts, p->name, &p->choice.table);
+	else
+		project_choice_fini(&p->choice);
+	return rc;
 }
 
-/*
- * A stack of the restored state is held, and gets its release first, so that the data finds its
- * places. Any other is not held, and so is deployed only once its data is back.
- */
-static void bring_back(struct comeback *x, const char *project)
+/* A stack of the restored state is held, and gets its release first, so that the data finds its places. */
+static void prepare_project(struct comeback *x, struct returning_project *p)
 {
-	const struct project_return plan = return_plan_project(&x->facts, project);
-	bool is_held = plan.stack != NULL && cluster_holds_stack(x->facts.cluster, plan.stack->id);
+	const struct project_return plan = return_plan_project(&x->facts, p->name);
 	struct sw_error err;
 
-	if (!is_held && !plan.needs_data && plan.release == NULL) {
-		if (plan.stack != NULL && fetch_release(x, project, NULL, &err) != 0)
-			note_failure(x, project, "release", &err);
+	if (plan.stack != NULL && restore_release(x, p->name, &plan, &err) != 0) {
+		note_failure(x, p->name, "release", &err);
 		return;
 	}
-	printf("\nRestoring %s\n", project);
-	if (is_held && restore_release(x, project, &plan, &err) != 0) {
-		note_failure(x, project, "release", &err);
+	p->wish = (struct project_wish){p->name, .until_ms = INT64_MAX, .is_recovery = true};
+	p->wish.origin = plan.has_foreign_backups ? plan.origin : NULL;
+	p->wish.target = plan.stack == NULL ? x->target : NULL;
+	if (!plan.needs_data || choose_data(x, p, &err) == 0)
+		return;
+	/* Without a backup in the target, the project may well have no data. That is judged later. */
+	if (plan.origin != NULL)
+		note_failure(x, p->name, "data", &err);
+	else if (err.code != SW_ENOTFOUND && err.code != SW_EINVAL)
+		cli_warn("%s", err.msg);
+}
+
+static int restore_data(struct comeback *x, struct returning_project *p, struct sw_error *err)
+{
+	struct client *client = x->cli->client;
+	const struct reporter *out = cli_reporter(x->cli);
+	int rc = project_restore_chosen(client, out, &p->wish, &p->choice, err);
+
+	if (rc == 0 || !fall_back_to_own_target(x, p, err))
+		return rc;
+	if (choose_data(x, p, err) != 0)
+		return err->code;
+	restore_tables_settle_claims(x->tables, x->n_projects);
+	restore_report_print(out, (struct restore_table *[]){&p->choice.table}, 1);
+	return project_restore_chosen(client, out, &p->wish, &p->choice, err);
+}
+
+/* A stack that the restored state lacks is not held, and so is deployed only once its data is back. */
+static void bring_back(struct comeback *x, struct returning_project *p)
+{
+	const struct project_return plan = return_plan_project(&x->facts, p->name);
+	bool has_data = p->choice.list != NULL;
+	struct sw_error err;
+
+	if (sw_strv_has(x->failed, p->name) ||
+	    (!is_held(x, &plan) && !has_data && plan.release == NULL))
+		return;
+	printf("\nRestoring %s\n", p->name);
+	if (has_data && restore_data(x, p, &err) != 0) {
+		note_failure(x, p->name, "data", &err);
 		return;
 	}
-	if (restore_data(x, project, &plan, &err) != 0)
-		note_failure(x, project, "data", &err);
-	else if (!is_held && restore_release(x, project, &plan, &err) != 0)
-		note_failure(x, project, "release", &err);
+	return_add_gaps_of_table(&x->gaps, p->name, &p->choice.table, plan.stack != NULL);
+	if (plan.stack == NULL && restore_release(x, p->name, &plan, &err) != 0)
+		note_failure(x, p->name, "release", &err);
 	else if (plan.stack == NULL && plan.release == NULL)
 		printf("%s was not deployed. \"swarmctl up\" in its folder will find its data.\n",
-		       project);
+		       p->name);
+}
+
+static void warn_of_other_images(const struct restore_table *t)
+{
+	for (size_t i = 0; i < t->n_rows; i++) {
+		sw_autofree char *sentence = restore_report_other_image(&t->rows[i]);
+
+		if (sentence != NULL)
+			cli_warn("%s", sentence);
+	}
+}
+
+static bool was_interrupted(const struct comeback *x)
+{
+	return x->cli->exit_status == EXIT_INTERRUPTED;
+}
+
+/* All backups are chosen before any is restored, because two projects may claim the same name. */
+static void bring_all_back(struct comeback *x)
+{
+	x->names = return_list_projects(&x->facts);
+	x->n_projects = sw_strv_len(x->names);
+	x->projects = sw_new_n(struct returning_project, x->n_projects + 1);
+	x->tables = sw_new_n(struct restore_table *, x->n_projects + 1);
+	for (size_t i = 0; i < x->n_projects; i++) {
+		x->projects[i].name = x->names[i];
+		x->tables[i] = &x->projects[i].choice.table;
+	}
+	for (size_t i = 0; i < x->n_projects && !was_interrupted(x); i++)
+		prepare_project(x, &x->projects[i]);
+	restore_tables_settle_claims(x->tables, x->n_projects);
+	restore_report_print(cli_reporter(x->cli), x->tables, x->n_projects);
+	for (size_t i = 0; i < x->n_projects; i++)
+		warn_of_other_images(x->tables[i]);
+	for (size_t i = 0; i < x->n_projects && !was_interrupted(x); i++)
+		bring_back(x, &x->projects[i]);
 }
 
 static bool has_services_outside_stacks(const struct comeback *x)
@@ -268,11 +343,6 @@ static bool is_still_held(const Pb__ClusterResumeReply *reply, const char *proje
 	return false;
 }
 
-static bool was_interrupted(const struct comeback *x)
-{
-	return x->cli->exit_status == EXIT_INTERRUPTED;
-}
-
 static void wait_for_projects(struct comeback *x, const Pb__ClusterResumeReply *reply)
 {
 	for (size_t i = 0; i < x->facts.stacks.n_items && !was_interrupted(x); i++) {
@@ -322,14 +392,11 @@ int init_bring_back_projects(struct cli *cli, const char *target, const char *no
 {
 	sw_auto(comeback) struct comeback x = {cli, target, .facts.host_has_path = sw_path_exists};
 	sw_automsg Pb__ClusterResumeReply *reply = NULL;
-	sw_autostrv char **projects = NULL;
 	struct sw_error why;
 
 	if (read_target(&x, err) != 0 || read_cluster(&x, err) != 0)
 		return err->code;
-	projects = return_list_projects(&x.facts);
-	for (size_t i = 0; i < sw_strv_len(projects) && !was_interrupted(&x); i++)
-		bring_back(&x, projects[i]);
+	bring_all_back(&x);
 	if (was_interrupted(&x))
 		return sw_fail(err, SW_ECANCELED, "interrupted: run this command again to go on");
 	if (has_services_outside_stacks(&x) && fetch_release(&x, "", NULL, &why) != 0)

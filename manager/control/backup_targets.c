@@ -11,6 +11,7 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/retentions.h"
+#include "manager/volumes/unsaved_mounts.h"
 #include "proto/backup_rules.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -356,6 +357,8 @@ static void describe_project(const struct store_tx *tx, const char *stack, char 
 			     Pb__StackBackupsReply *reply)
 {
 	reply->release = project_release_of(project_find_deployed(tx, stack));
+	if (*stack != 0)
+		unsaved_mounts_list(tx, stack, names, &reply->unsaved, &reply->n_unsaved);
 	for (size_t i = 0; names != NULL && names[i] != NULL; i++) {
 		const Pb__VolumeGroup *g = copies_find_group(tx, names[i]);
 		sw_automsg Pb__BackupPolicy *own =

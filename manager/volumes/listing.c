@@ -120,7 +120,7 @@ static bool was_kept_for(const struct store *s, const Pb__VolumeCopy *c, const c
 	return false;
 }
 
-static bool belongs_to(const struct store *s, const Pb__VolumeCopy *c, const char *stack_name)
+bool listing_copy_belongs_to(const struct store *s, const Pb__VolumeCopy *c, const char *stack_name)
 {
 	const struct store_object *stack = store_find_by_name(s, PB__KIND__KIND_STACK, stack_name);
 	sw_autofree char *original =
@@ -151,7 +151,7 @@ void listing_add_stack(const struct store *s, const char *stack, Pb__DataListRep
 
 	for (const Pb__VolumeCopy *c;
 	     (c = (const Pb__VolumeCopy *)store_next(s, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;)
-		if (!c->unchanged && belongs_to(s, c, stack))
+		if (!c->unchanged && listing_copy_belongs_to(s, c, stack))
 			add_copy(s, c, reply);
 }
 

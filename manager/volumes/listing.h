@@ -11,3 +11,6 @@ void listing_add_node(const struct store *s, const struct sched *sched, uint64_t
 /** Adds an item. It is stranded if there is an obstacle. */
 Pb__DataItem *listing_add(Pb__DataListReply *reply, const char *kind, const char *name,
 			  char *owned_obstacle);
+/** Whether `stack data` lists the copy, if it has been written to. */
+bool listing_copy_belongs_to(const struct store *s, const Pb__VolumeCopy *c,
+			     const char *stack_name);

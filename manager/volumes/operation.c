@@ -32,6 +32,7 @@ void operation_give_up(struct group_view *v, const char *reason)
 	for (size_t i = 0; i < g->n_members; i++) {
 		msg_set_str(&g->members[i]->restored_from, "");
 		g->members[i]->restored_series = 0;
+		g->members[i]->is_spared = false;
 	}
 	if (g->n_members > 0 && g->members[0]->origin == PB__ORIGIN__ORIGIN_NONE)
 		copies_forget_group(v->tx, g->id);
@@ -120,7 +121,8 @@ static void choose_origins(struct group_view *v)
 		} else if (g->operation->uses_disk) {
 			m->origin = PB__ORIGIN__ORIGIN_DISK;
 		} else if (group_is_restoring(g)) {
-			m->origin = PB__ORIGIN__ORIGIN_RESTORE;
+			m->origin = m->is_spared ? PB__ORIGIN__ORIGIN_FOUND
+						 : PB__ORIGIN__ORIGIN_RESTORE;
 		} else if (g->newer != NULL) {
 			m->origin = PB__ORIGIN__ORIGIN_NEWEST;
 		} else if (g->state == PB__GROUP_STATE__GROUP_PROMOTING &&
@@ -145,6 +147,7 @@ static void begin_epoch(Pb__VolumeGroup *g)
 		msg_set_str(&g->members[i]->restored_from, "");
 		g->members[i]->series = g->members[i]->restored_series ?: g->members[i]->series;
 		g->members[i]->restored_series = 0;
+		g->members[i]->is_spared = false;
 	}
 	msg_free((ProtobufCMessage *)take_ptr(&g->newer));
 	msg_set_str(&g->problem, "");

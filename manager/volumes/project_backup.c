@@ -9,6 +9,8 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/retentions.h"
 #include "manager/volumes/row_set.h"
+#include "manager/volumes/unsaved_mounts.h"
+#include "proto/service_state.h"
 
 #include <sys/param.h>
 
@@ -40,7 +42,7 @@ static const char *find_commit(const struct store *s, const Pb__Stack *stack)
 	return "";
 }
 
-static Pb__ProjectRun *describe_run(const struct store_tx *tx, const char *name)
+static Pb__ProjectRun *describe_run(const struct store_tx *tx, const char *name, char *const *data)
 {
 	const Pb__Stack *stack = project_find_deployed(tx, name);
 	const Pb__VolumePolicy *policy = members_default_policy(stack);
@@ -48,6 +50,9 @@ static Pb__ProjectRun *describe_run(const struct store_tx *tx, const char *name)
 
 	joint->instant_per_node = policy != NULL && policy->backup->instant_per_node;
 	joint->point = msg_new(&pb__project_point__descriptor);
+	if (store_has_feature(store_tx_get_store(tx), FEATURE_MOUNT_RECORDS))
+		unsaved_mounts_list(tx, name, data, &joint->point->unsaved,
+				    &joint->point->n_unsaved);
 	if (stack == NULL)
 		return joint;
 	joint->point->release = project_release_of(stack);
@@ -195,7 +200,7 @@ bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g,
 				       .is_scheduled = true, .groups.borrowed = g};
 	sw_autostrv char **names = project_list_data(tx, run.stack);
 
-	run.joint = describe_run(tx, run.stack);
+	run.joint = describe_run(tx, run.stack, names);
 	load_groups(&run, names);
 	/* Data that the project has left behind keeps its last policy, but is no part of it. */
 	if (row_set_find(&run.groups, g->id) == NULL || run.groups.n > PROJECT_GROUPS_MAX) {
@@ -245,6 +250,28 @@ static void make_groups(struct store_tx *tx, char *const *names, Pb__StackBackup
 			members_unite(tx, &x);
 		else
 			msg_add_str(&reply->warnings, &reply->n_warnings, why.msg);
+	}
+}
+
+/* The remedy that left_out.h gives for other data does not apply to this. */
+static void warn_of_data_without_a_slot(const struct run *run, Pb__StackBackupReply *reply)
+{
+	const Pb__ProjectPoint *point = run->joint->point;
+
+	for (size_t i = 0; i < point->n_unsaved; i++) {
+		const Pb__BackupItem *item = point->unsaved[i];
+		const Pb__Service *s =
+			store_tx_find_by_name(run->tx, PB__KIND__KIND_SERVICE, item->service);
+
+		if (item->state != PB__MOUNT_STATE__MOUNT_LEFT_OUT ||
+		    (s != NULL && !service_is_global(s)))
+			continue;
+		sw_autofree char *name = member_display_name(item->name);
+		const char *why = s != NULL ? "a global service has other files on each node"
+					    : "only one-off commands have written to it";
+
+		msg_add(&reply->warnings, &reply->n_warnings,
+			sw_asprintf("the backup leaves out %s, because %s", name, why));
 	}
 }
 
@@ -324,7 +351,8 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 		return rc;
 	make_groups(tx, names, reply);
 	warn_of_left_out_data(tx, r->stack, reply);
-	run.joint = describe_run(tx, r->stack);
+	run.joint = describe_run(tx, r->stack, names);
+	warn_of_data_without_a_slot(&run, reply);
 	load_groups(&run, names);
 	if (run.groups.n == 0)
 		return fail_without_data(tx, r->stack, reply, err);

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/places.h"
 #include "manager/volumes/requests.h"
 
 enum { SLOTS_MAX = 1000 };
@@ -30,8 +31,7 @@ const Pb__Service *project_next_service(const struct store_tx *tx, const Pb__Sta
 
 /* ---- listing ---- */
 
-/* A service that is scaled to 0 still has the data of its first slot. */
-static uint32_t count_slots(const Pb__Service *s)
+uint32_t project_count_slots(const Pb__Service *s)
 {
 	if (s->spec->replicas > SLOTS_MAX)
 		return SLOTS_MAX;
@@ -83,7 +83,7 @@ char **project_list_data(const struct store_tx *tx, const char *stack)
 	char **names = NULL;
 
 	for (const Pb__Service *s; (s = project_next_service(tx, deployed, &it)) != NULL;)
-		for (uint32_t slot = 1; slot <= count_slots(s); slot++)
+		for (uint32_t slot = 1; slot <= project_count_slots(s); slot++)
 			add_data_of_slot(tx, s, slot, &names);
 	while (deployed == NULL &&
 	       (o = store_next(store_tx_get_store(tx), PB__KIND__KIND_VOLUME_COPY, &it)) != NULL) {
@@ -95,19 +95,50 @@ char **project_list_data(const struct store_tx *tx, const char *stack)
 	return names;
 }
 
+static bool service_mounts(const Pb__Service *s, const char *name)
+{
+	for (uint32_t slot = 1; slot <= project_count_slots(s); slot++) {
+		sw_auto(ties) struct ties ties = ties_of_slot(s, slot);
+
+		for (size_t i = 0; i < ties.n; i++)
+			if (member_contains(name, ties.items[i].name))
+				return true;
+	}
+	return false;
+}
+
 bool project_mounts(const struct store_tx *tx, const Pb__Stack *stack, const char *name)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__Service *s; (s = project_next_service(tx, stack, &it)) != NULL;)
-		for (uint32_t slot = 1; slot <= count_slots(s); slot++) {
-			sw_auto(ties) struct ties ties = ties_of_slot(s, slot);
-
-			for (size_t i = 0; i < ties.n; i++)
-				if (member_contains(name, ties.items[i].name))
-					return true;
-		}
+		if (service_mounts(s, name))
+			return true;
 	return false;
+}
+
+char *project_find_image_for(const struct store_tx *tx, const Pb__Stack *stack, const char *name,
+			     const Pb__BackupItem *saved)
+{
+	struct store_iter it = {0};
+	char *found = NULL;
+
+	for (const Pb__Service *s; (s = project_next_service(tx, stack, &it)) != NULL;) {
+		if (!service_mounts(s, name))
+			continue;
+		sw_autofree char *image = service_image_line(s->spec);
+
+		if (sw_streq(s->spec->name, saved->service)) {
+			free(found);
+			return take_ptr(&image);
+		}
+		/* The service may have been renamed. */
+		if (found == NULL || sw_streq(image, saved->image)) {
+			free(found);
+			found = take_ptr(&image);
+		}
+	}
+	return found ?: sw_strdup("");
 }
 
 /* ---- places ---- */
@@ -130,9 +161,12 @@ char *project_find_data_at(const struct store_tx *tx, const Pb__BackupItem *item
 	return NULL;
 }
 
-static void set_place(Pb__BackupItem *item, const char *service, uint32_t slot, const char *path)
+void project_set_place(Pb__BackupItem *item, const Pb__Service *s, uint32_t slot, const char *path)
 {
-	msg_set_str(&item->service, service);
+	sw_autofree char *image = service_image_line(s->spec);
+
+	msg_set_str(&item->service, s->spec->name);
+	msg_set_str(&item->image, image);
 	item->slot = slot;
 	msg_set_str(&item->path, path);
 }
@@ -151,7 +185,7 @@ static const char *take_place_of_user(const struct store_tx *tx, const Pb__Volum
 
 	if (tie == NULL || tie->target == NULL)
 		return NULL;
-	set_place(item, s->spec->name, user->slot, tie->target);
+	project_set_place(item, s, user->slot, tie->target);
 	return stack != NULL ? stack->name : "";
 }
 
@@ -169,7 +203,10 @@ static const char *take_place(const struct store_tx *tx, const Pb__VolumeCopy *c
 		return "";
 	const Pb__DataPlace *place = c->former_places[0];
 
-	set_place(item, place->service, place->slot, place->target);
+	msg_set_str(&item->service, place->service);
+	msg_set_str(&item->image, place->image_line);
+	item->slot = place->slot;
+	msg_set_str(&item->path, place->target);
 	return place->stack;
 }
 

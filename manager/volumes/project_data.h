@@ -15,6 +15,15 @@ const Pb__Service *project_next_service(const struct store_tx *tx, const Pb__Sta
 char **project_list_data(const struct store_tx *tx, const char *stack);
 /** Whether one of the stack's services mounts the data, even if nothing is there yet. */
 bool project_mounts(const struct store_tx *tx, const Pb__Stack *stack, const char *name);
+/**
+ * Returns the `image` line of the service that would get the saved data under `name`, or "". The
+ * caller frees it.
+ */
+char *project_find_image_for(const struct store_tx *tx, const Pb__Stack *stack, const char *name,
+			     const Pb__BackupItem *saved);
+/** A service that is scaled to 0 still has the data of its first slot. */
+uint32_t project_count_slots(const Pb__Service *s);
+void project_set_place(Pb__BackupItem *item, const Pb__Service *s, uint32_t slot, const char *path);
 /** Returns the name of the data that is at the item's place now, or NULL. The caller frees it. */
 char *project_find_data_at(const struct store_tx *tx, const Pb__BackupItem *item);
 /**

@@ -213,15 +213,20 @@ static int check_owners(const struct restore *x, const Pb__GroupMember *m, struc
 	return 0;
 }
 
-static void doubt_data_that_stays(const struct restore *x, char *const *names)
+static void doubt_data_that_stays(const struct restore *x, const char *data)
+{
+	sw_autofree char *name = display_name_of(x->tx, data);
+
+	add_doubt(x, sw_asprintf("the backup lacks %s, which stays as it is now", name));
+}
+
+static void doubt_other_groups(const struct restore *x, char *const *names)
 {
 	for (size_t i = 0; names != NULL && names[i] != NULL; i++) {
 		const Pb__VolumeGroup *g = copies_find_group(x->tx, names[i]);
-		sw_autofree char *name = display_name_of(x->tx, names[i]);
 
 		if (g == NULL || row_set_find(&x->groups, g->id) == NULL)
-			add_doubt(x, sw_asprintf("the backup lacks %s, which stays as it is now",
-						 name));
+			doubt_data_that_stays(x, names[i]);
 	}
 }
 
@@ -251,6 +256,11 @@ static void describe_piece(const struct restore *x, const struct restore_piece *
 	data->to = restore_piece_display_name(piece);
 	msg_set_str(&data->node, row_node_name(store_tx_get_store(x->tx), g->operation->target_id));
 	data->replaces = m->origin != PB__ORIGIN__ORIGIN_NONE;
+	msg_set_str(&data->member, piece->item->name);
+	/* With its release, the data gets the image that wrote it. */
+	if (!x->request->brings_release)
+		data->image = project_find_image_for(
+			x->tx, project_find_deployed(x->tx, x->plan.stack), m->name, piece->item);
 	msg_add(&x->reply->data, &x->reply->n_data, data);
 }
 
@@ -259,19 +269,24 @@ static int find_snapshot(const struct restore *x, const Pb__VolumeGroup *g,
 			 const Pb__BackupSnapshot **ret, struct sw_error *err)
 {
 	sw_autofree char *name = group_display_name(g);
+	const Pb__BackupSnapshot *of_unwritten = NULL;
 
 	for (size_t i = 0; i < g->n_members; i++) {
 		const struct restore_piece *piece =
 			restore_plan_find(&x->plan, g->members[i]->name);
 
-		if (piece != NULL && *ret != NULL && piece->snapshot != *ret)
+		if (piece == NULL || piece->is_as_sent) {
+			of_unwritten = piece != NULL ? piece->snapshot : of_unwritten;
+			continue;
+		}
+		if (*ret != NULL && piece->snapshot != *ret)
 			return sw_fail(err, SW_EPRECOND,
 				       "%.200s are used together now, but were backed up apart: "
 				       "restore each with \"swarmctl volume restore --as\"",
 				       name);
-		if (piece != NULL)
-			*ret = piece->snapshot;
+		*ret = piece->snapshot;
 	}
+	*ret = *ret ?: of_unwritten;
 	if (*ret == NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "the backup has only a folder inside %.200s: restore that with "
@@ -280,18 +295,47 @@ static int find_snapshot(const struct restore *x, const Pb__VolumeGroup *g,
 	return 0;
 }
 
+/* A member can stay only where it is, and a restore gives up a synchronous standby's disk. */
+static bool can_spare(const struct restore *x, const Pb__VolumeGroup *g)
+{
+	const struct store *s = store_tx_get_store(x->tx);
+
+	return store_has_feature(s, FEATURE_MOUNT_RECORDS) && g->sync == NULL &&
+	       g->operation->target_id == g->primary_id && row_primary_can_serve(s, g);
+}
+
+static void start_empty(const struct restore *x, Pb__GroupMember *m)
+{
+	sw_autofree char *name = display_name_of(x->tx, m->name);
+
+	add_doubt(x,
+		  sw_asprintf("the backup lacks %s, which will be empty; its present data is kept",
+			      name));
+	msg_add_str(&x->reply->emptied, &x->reply->n_emptied, m->name);
+}
+
+static void aim_unsaved_member(const struct restore *x, const Pb__VolumeGroup *g,
+			       Pb__GroupMember *m, const struct restore_piece *piece)
+{
+	bool returns_to_sent_files = piece != NULL && *m->name == '/';
+
+	m->is_spared = piece == NULL && can_spare(x, g);
+	if (m->is_spared) {
+		doubt_data_that_stays(x, m->name);
+		return;
+	}
+	if (!returns_to_sent_files)
+		start_empty(x, m);
+	m->restored_series = row_new_token(x->tx, m->lineage);
+}
+
 /* Returns whether the member gets back what the snapshot has under its own name. */
 static bool aim_member(const struct restore *x, Pb__VolumeGroup *g, Pb__GroupMember *m)
 {
 	const struct restore_piece *piece = restore_plan_find(&x->plan, m->name);
 
-	if (piece == NULL) {
-		sw_autofree char *name = display_name_of(x->tx, m->name);
-
-		add_doubt(x, sw_asprintf("the backup lacks %s, which will be empty; its present "
-					 "data is kept",
-					 name));
-		m->restored_series = row_new_token(x->tx, m->lineage);
+	if (piece == NULL || piece->is_as_sent) {
+		aim_unsaved_member(x, g, m, piece);
 		return false;
 	}
 	msg_set_str(&m->restored_from, piece->item->name);
@@ -377,7 +421,7 @@ static int begin(struct store_tx *tx, const Pb__StackRestoreRequest *r,
 		rc = begin_group(&x, x.groups.items[i], err);
 	if (rc != 0)
 		return rc;
-	doubt_data_that_stays(&x, present);
+	doubt_other_groups(&x, present);
 	if (r->dry_run)
 		return 0;
 	join_groups(&x);

@@ -9,6 +9,7 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
 #include "proto/backup_rules.h"
+#include "proto/format_features.h"
 #include "proto/format_version.h"
 
 enum { TEXT_MAX_BYTES = 400, KEPT_PER_MEMBER_MAX = 2 };
@@ -128,6 +129,24 @@ static void record_set_aside(struct store_tx *tx, const Pb__VolumeGroup *g,
 		}
 }
 
+/* Only a member's own host path is taken from the node. */
+static void record_own_paths(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
+{
+	Pb__GroupOperation *op = g->operation;
+
+	if (op == NULL || op->n_own_paths > 0 || !r->is_settled || group_is_established(g))
+		return;
+	for (size_t i = 0; i < g->n_members; i++) {
+		const char *path = g->members[i]->host_path;
+		bool is_reported = false;
+
+		for (size_t k = 0; k < r->n_own_paths; k++)
+			is_reported |= *path != 0 && sw_streq(r->own_paths[k], path);
+		if (is_reported)
+			msg_add_str(&op->own_paths, &op->n_own_paths, path);
+	}
+}
+
 static void record_primary(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 {
 	set_text(&g->problem, r->problem);
@@ -241,6 +260,8 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 			g->newer->node_id = r->node_id;
 			g->newer->epoch = r->newer_epoch;
 		}
+		if (r->node_id == g->primary_id && format_has(format, FEATURE_MOUNT_RECORDS))
+			record_own_paths(g, r);
 		if (r->node_id == g->primary_id)
 			record_primary(g, r);
 		if (format >= FORMAT_VERSION(0, 4)) {

@@ -668,6 +668,18 @@ int volumes_choose_restore_node(const struct store_tx *tx, const Pb__VolumeGroup
 	return pick_node(tx, NULL, g, ref, ret_id, err);
 }
 
+/* The data goes on in the series of its snapshot, as after a project's restore. */
+static void continue_series(const Pb__VolumeRestoreRequest *r, Pb__VolumeGroup *g)
+{
+	for (size_t i = 0; i < g->n_members; i++) {
+		Pb__GroupMember *m = g->members[i];
+
+		for (size_t k = 0; k < r->n_items; k++)
+			if (sw_streq(r->items[k]->name, m->name))
+				m->restored_series = r->items[k]->series;
+	}
+}
+
 int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__VolumeReply *reply,
 		    struct sw_error *err)
 {
@@ -697,6 +709,8 @@ int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__
 	g->operation->unpacker_id = runner->id;
 	msg_set_str(&g->operation->backup_target, target->spec->name);
 	msg_set_str(&g->operation->snapshot, r->snapshot);
+	if (store_has_feature(s, FEATURE_PROJECT_BACKUPS))
+		continue_series(r, g);
 	row_save(tx, g);
 	reply->group_id = g->id;
 	return 0;

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/store/features.h"
 #include "manager/volumes/awaited.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/restore_scope.h"
@@ -68,6 +69,27 @@ static int add_piece(struct restore_plan *plan, const Pb__BackupSnapshot *s, con
 	return 0;
 }
 
+/* A mount that no restore could replace, such as a single file, stays as it is. */
+static void add_piece_as_sent(const struct planner *p, const Pb__BackupSnapshot *s,
+			      const char *name)
+{
+	struct restore_plan *plan = p->plan;
+
+	if (s->point == NULL || !member_name_is_valid(name) || plan->n_pieces == PIECES_MAX ||
+	    !store_has_feature(store_tx_get_store(p->tx), FEATURE_MOUNT_RECORDS))
+		return;
+	for (size_t i = 0; i < s->point->n_unsaved; i++) {
+		const Pb__BackupItem *item = s->point->unsaved[i];
+
+		if (item->state != PB__MOUNT_STATE__MOUNT_AS_SENT || !sw_streq(item->name, name))
+			continue;
+		sw_grow(plan->pieces, plan->cap_pieces, plan->n_pieces + 1);
+		plan->pieces[plan->n_pieces++] = (struct restore_piece){
+			s, msg_clone(&item->base), sw_strdup(name), .is_as_sent = true};
+		return;
+	}
+}
+
 static int read_sources(const struct planner *p, struct sw_error *err)
 {
 	for (size_t i = 0; i < p->request->n_sources; i++) {
@@ -79,8 +101,10 @@ static int read_sources(const struct planner *p, struct sw_error *err)
 		for (size_t k = 0; k < source->n_members; k++)
 			if (add_piece(p->plan, source->snapshot, source->members[k], err) != 0)
 				return err->code;
+		for (size_t k = 0; k < source->n_as_sent; k++)
+			add_piece_as_sent(p, source->snapshot, source->as_sent[k]);
 	}
-	return p->plan->n_pieces > 0 ? 0 : sw_fail(err, SW_EINVAL, "the request names no data");
+	return 0;
 }
 
 /* ---- names for another project ---- */
@@ -211,12 +235,33 @@ static void find_name(const struct planner *p, struct restore_piece *piece)
 		rename_piece(piece, successor);
 	else if (is_anonymous && *piece->item->service != 0)
 		name_after_service(p, piece);
-	if (successor != NULL || (p->deployed == NULL && !volume_name_is_anonymous(piece->name)))
+	if (successor != NULL || piece->is_as_sent ||
+	    (p->deployed == NULL && !volume_name_is_anonymous(piece->name)))
 		return;
 	sw_autofree char *shown = restore_piece_display_name(piece);
 
 	if (p->deployed != NULL || *piece->item->service == 0)
 		add_note(p, sw_asprintf("No service of %s mounts %s now.", p->plan->stack, shown));
+}
+
+/* What is still as the project has sent it needs no restore. */
+static void drop_unwritten_pieces(const struct planner *p)
+{
+	struct restore_plan *plan = p->plan;
+	sw_autostrv char **written = project_list_data(p->tx, plan->stack);
+	size_t n_left = 0;
+
+	for (size_t i = 0; i < plan->n_pieces; i++) {
+		struct restore_piece *piece = &plan->pieces[i];
+
+		if (!piece->is_as_sent || sw_strv_has(written, piece->name)) {
+			plan->pieces[n_left++] = *piece;
+			continue;
+		}
+		msg_free(&piece->item->base);
+		free(piece->name);
+	}
+	plan->n_pieces = n_left;
 }
 
 static int check_names(const struct restore_plan *plan, struct sw_error *err)
@@ -253,6 +298,9 @@ int restore_plan_make(const struct store_tx *tx, const Pb__StackRestoreRequest *
 		give_to_copy(&p, &ret->pieces[i]);
 	for (size_t i = 0; i < ret->n_pieces; i++)
 		find_name(&p, &ret->pieces[i]);
+	drop_unwritten_pieces(&p);
+	if (ret->n_pieces == 0)
+		return sw_fail(err, SW_EINVAL, "the request names no data");
 	return check_names(ret, err);
 }
 

@@ -9,6 +9,7 @@ struct restore_piece {
 		*item;       /* as the snapshot describes it, but at the restored project's place */
 	char *name;          /* what it is restored as */
 	bool awaits_service; /* it is an anonymous volume of a service that does not exist */
+	bool is_as_sent;     /* the snapshot has no files of it, because none had been written */
 };
 
 struct restore_plan {

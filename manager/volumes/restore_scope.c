@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/project_data.h"
 #include "proto/container.h"
 #include "proto/project_mount.h"
 
@@ -100,6 +101,8 @@ void restore_scope_describe(const struct store *s, const char *member,
 	n_own = owners != NULL;
 	for (size_t i = 0; g != NULL && i < g->n_members; i++) {
 		msg_add_str(&reply->members, &reply->n_members, g->members[i]->name);
+		msg_add(&reply->data, &reply->n_data,
+			project_describe_data(draft, g->members[i]->name, NULL));
 		add_owners_of(draft, g->members[i]->name, &owners);
 	}
 	for (size_t i = n_own; g != NULL && owners != NULL && owners[i] != NULL; i++)

@@ -7,9 +7,9 @@
  */
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/backup_choice.h"
 #include "proto/backup_tags.h"
 #include "proto/msg.h"
+#include "proto/restore_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 
@@ -29,8 +29,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	sw_autofree char *text = sw_strndup((const char *)data, n < INPUT_MAX_BYTES ? n : 0);
 	sw_autostrv char **lines = sw_strv_split(text, '\n');
 	sw_automsg Pb__StackBackupsReply *list = msg_new(&pb__stack_backups_reply__descriptor);
-	const struct backup_wish wish = {"shop", .until_ms = INT64_MAX};
-	sw_auto(backup_choice) struct backup_choice choice = {0};
+	const struct backup_wish wish = {"shop", .until_ms = INT64_MAX, .is_project = true};
+	sw_auto(restore_table) struct restore_table table = {0};
+	sw_automsg Pb__StackRestoreRequest *request =
+		msg_new(&pb__stack_restore_request__descriptor);
 	int64_t rank = 0;
 
 	for (char **line = lines; *line != NULL; line++) {
@@ -41,6 +43,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	}
 	for (size_t i = 0; i < list->n_snapshots; i++)
 		check_tags_have_no_commas(list->snapshots[i]);
-	(void)!backup_choose(list, &wish, &choice, &(struct sw_error){0});
+	if (restore_table_make(list, &wish, &table, &(struct sw_error){0}) == 0)
+		restore_table_add_sources(&table, request);
 	return 0;
 }

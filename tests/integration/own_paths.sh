@@ -38,7 +38,7 @@ check "the node's own path is left as it was" output_is second on_node n2 cat "$
 
 echo "== a restore"
 check "the data moves back" ask volume move shop_data n2
-check "the backup is restored" ask volume restore shop_data
+check "the restore says where the later writes stay" output_matches "n2 has a folder of its own at $own," ask volume restore shop_data
 check "the task has its files" within 10 output_is "first node first" in_db 'echo $(cat /data/note /more/origin /more/note)'
 check "its program has begun to write" within 10 is_writing
 check "they are of one instant" started_from_one_instant

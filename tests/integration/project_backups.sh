@@ -107,7 +107,7 @@ check "the copy goes" env MEDIA=staging_pictures "$lab_script" laptop down -v -p
 echo "== a volume was renamed since"
 export DB=renamed
 check "the project gets it" laptop up -d --yes
-check "the data goes to where it is used now" output_matches "shop_data as shop_renamed.*another release of shop wrote" eval "laptop stack restore shop 2>&1 | xargs -0 | tr '\n' ' '"
+check "the data goes to where it is used now" output_matches "shop_data as shop_renamed" laptop stack restore shop
 check "all data is back" output_is first read_all shop
 check "status does not advise a carry over it" output_matches "Next step: swarmctl volume forget shop_data" despite_alerts laptop status
 check "it writes" write_all shop fourth
@@ -115,7 +115,7 @@ unset DB
 check "the release comes back on request" output_matches "release of that backup is deployed" laptop stack restore shop --release
 check "with its volume" output_matches '"shop_data"' laptop service inspect shop_db --format '{{json .Spec.TaskTemplate.ContainerSpec.Mounts}}'
 check "and its data" output_is first read_all shop
-check "it is the release of the file" output_lacks "another release" laptop stack restore --dry-run
+check "it is the release of the file" output_matches "No changes" laptop stack plan
 
 echo "== down -v"
 check "the data is deleted" laptop down -v

@@ -3,11 +3,11 @@
 /* Tests what a project's snapshots say about themselves, which ones a restore takes, and which stay. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/backup_choice.h"
 #include "proto/backup_retention.h"
 #include "proto/backup_snapshot.h"
 #include "proto/backup_tags.h"
 #include "proto/msg.h"
+#include "proto/restore_table.h"
 #include "tests/lib/msg_text.h"
 
 #include <setjmp.h>
@@ -27,34 +27,62 @@
 
 static char said[1000];
 
-/* Returns "ID:MEMBER,MEMBER ID:MEMBER", followed by what else the choice says, or the error. */
+static void describe_sources(const struct restore_table *t, struct sw_buf *b)
+{
+	sw_automsg Pb__StackRestoreRequest *r = msg_new(&pb__stack_restore_request__descriptor);
+
+	restore_table_add_sources(t, r);
+	for (size_t i = 0; i < r->n_sources; i++) {
+		sw_buf_addf(b, "%s%s", b->len > 0 ? " " : "", r->sources[i]->snapshot->id);
+		for (size_t k = 0; k < r->sources[i]->n_members; k++)
+			sw_buf_addf(b, "%c%s", k == 0 ? ':' : ',', r->sources[i]->members[k]);
+		for (size_t k = 0; k < r->sources[i]->n_as_sent; k++)
+			sw_buf_addf(b, ",sent %s", r->sources[i]->as_sent[k]);
+	}
+}
+
+static void describe_remarks(const struct restore_row *row, struct sw_buf *b)
+{
+	const char *name = restore_row_name(row);
+
+	if (row->action == ROW_STAYS)
+		sw_buf_addf(b, "; %s %s", name, row->absent != NULL ? "is missing" : "stays");
+	if (restore_row_is_outdated(row))
+		sw_buf_addf(b, "; %s is outdated", name);
+	if (row->passed_over != NULL)
+		sw_buf_addf(b, "; %s passes over %s", name, row->passed_over->id);
+	if (row->empty_start.before != NULL)
+		sw_buf_addf(b, "; %s had other data in %s", name, row->empty_start.before->id);
+	if (restore_row_changes_image(row))
+		sw_buf_addf(b, "; %s was written by %s", name, row->saved.image);
+}
+
+static Pb__StackBackupsReply *read_list(const char *text)
+{
+	Pb__StackBackupsReply *list = msg_text_read(&pb__stack_backups_reply__descriptor, text);
+
+	if (*list->origin == 0)
+		msg_set_str(&list->origin, "us");
+	return list;
+}
+
+/* Returns "ID:MEMBER,MEMBER ID:MEMBER", followed by what else the table says, or the error. */
 static const char *choose_by(const char *text, struct backup_wish wish)
 {
-	sw_automsg Pb__StackBackupsReply *list =
-		msg_text_read(&pb__stack_backups_reply__descriptor, text);
-	sw_auto(backup_choice) struct backup_choice c = {0};
+	sw_automsg Pb__StackBackupsReply *list = read_list(text);
+	sw_auto(restore_table) struct restore_table t = {0};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(sizeof said - 1);
 	struct sw_error err;
 
 	wish.volume = "shop";
+	wish.is_project = true;
 	wish.until_ms = wish.until_ms ?: INT64_MAX;
-	if (*list->origin == 0)
-		msg_set_str(&list->origin, "us");
-	if (backup_choose(list, &wish, &c, &err) != 0)
+	if (restore_table_make(list, &wish, &t, &err) != 0)
 		sw_buf_add_str(&b, err.msg);
-	for (size_t i = 0; i < c.n_sources; i++) {
-		sw_buf_addf(&b, "%s%s", i > 0 ? " " : "", c.sources[i]->snapshot->id);
-		for (size_t k = 0; k < c.sources[i]->n_members; k++)
-			sw_buf_addf(&b, "%c%s", k == 0 ? ':' : ',', c.sources[i]->members[k]);
-	}
-	if (c.missing != NULL)
-		sw_buf_addf(&b, " missing %s", c.missing[0]);
-	if (c.outdated != NULL)
-		sw_buf_addf(&b, " (%s)", c.outdated[0]);
-	if (c.passed_over != NULL)
-		sw_buf_addf(&b, " over %s", c.passed_over->id);
-	if (c.before_empty != NULL)
-		sw_buf_addf(&b, " before %s", c.before_empty->id);
+	else
+		describe_sources(&t, &b);
+	for (size_t i = 0; i < t.n_rows; i++)
+		describe_remarks(&t.rows[i], &b);
 	snprintf(said, sizeof said, "%s", sw_buf_str(&b));
 	return said;
 }
@@ -97,9 +125,11 @@ static void tags_survive_any_names(void **state)
 		"time_ms: 5 is_scheduled: true project: \"shop\" members: "
 		"\"/var/lib/swarm/projects/shop/files/a, b:%41\" items { name: "
 		"\"/var/lib/swarm/projects/shop/files/a, b:%41\" series: zzzzzzzzzzzz service: "
-		"\"shop_db\" slot: 2 path: \"/x:y,ü\" node: \"n1\" } point { release: \"ab\" "
+		"\"shop_db\" slot: 2 path: \"/x:y,ü\" node: \"n1\" image: \"db:1@x\" is_continued: "
+		"true } is_extra: true point { release: \"ab\" "
 		"generation: 7 commit: \"c0+\" is_apart: true absent { name: \"logs\" target: "
-		"\"cheap\" } }");
+		"\"cheap\" } unsaved { name: \"a\" state: MOUNT_AS_SENT } unsaved { name: \"b\" "
+		"state: MOUNT_LEFT_OUT } }");
 	sw_automsg Pb__BackupSnapshot *read = msg_new(&pb__backup_snapshot__descriptor);
 	sw_autostrv char **tags = backup_tags_write(s, 9);
 	int64_t rank = 0;
@@ -126,7 +156,7 @@ static void the_last_complete_backup_is_taken(void **state)
 		SNAPSHOT("c", 3, DATA("shop_db", 1) WHOLE(FAILED("shop_files")));
 
 	(void)state;
-	assert_string_equal(choose(list), "b:shop_db,shop_files over c");
+	assert_string_equal(choose(list), "b:shop_db,shop_files; shop_db passes over c");
 	assert_string_equal(choose_by(list, (struct backup_wish){.until_ms = 1999}),
 			    "a:shop_db,shop_files");
 	assert_string_equal(choose_by(list, (struct backup_wish){.snapshot = "c"}),
@@ -135,7 +165,7 @@ static void the_last_complete_backup_is_taken(void **state)
 			    "far has no such backup of shop (swarmctl stack backups shop)");
 	assert_string_equal(
 		choose(SNAPSHOT("c", 3, DATA("shop_db", 1) WHOLE(FAILED("shop_files")))),
-		"c:shop_db missing shop_files");
+		"c:shop_db; shop_files is missing");
 }
 
 static void data_with_its_own_backups_comes_from_those(void **state)
@@ -154,8 +184,7 @@ static void data_with_its_own_backups_comes_from_those(void **state)
 	/* The volume got its own target after the first backup, and that target is lost. */
 	assert_string_equal(choose(SNAPSHOT("a", 1, BOTH(1) DATA("logs", 1) WHOLE(""))
 					   SNAPSHOT("b", 2, WITHOUT_LOGS)),
-			    "b:shop_db,shop_files a:logs (logs comes from the older snapshot a, "
-			    "because no backup of it was found in cheap)");
+			    "b:shop_db,shop_files a:logs; logs is outdated");
 }
 
 static void backups_of_release_0_4_restore_a_project(void **state)
@@ -183,7 +212,8 @@ static void a_restore_names_the_data_from_before_an_empty_start(void **state)
 	SNAPSHOT("b", 2, BOTH(1) WHOLE("")) \
 	SNAPSHOT("c", 3, BOTH(2) WHOLE("")) SNAPSHOT("d", 4, BOTH(2) WHOLE(""))
 	(void)state;
-	assert_string_equal(choose(EMPTIED), "d:shop_db,shop_files before b");
+	assert_string_equal(choose(EMPTIED), "d:shop_db,shop_files; shop_db had other data in b; "
+					     "shop_files had other data in b");
 	/* Once the earlier data is back, there is no doubt any more. */
 	assert_string_equal(choose(EMPTIED SNAPSHOT("e", 5, BOTH(1) WHOLE(""))),
 			    "e:shop_db,shop_files");
@@ -202,7 +232,7 @@ static void a_renamed_volume_is_followed_by_its_place(void **state)
 	sw_autostrv char **fresh = backup_list_fresh_starts(list, 1);
 
 	(void)state;
-	assert_string_equal(choose(RENAMED), "b:new before a");
+	assert_string_equal(choose(RENAMED), "b:new; new had other data in a");
 	assert_string_equal(choose(RESTORED), "c:new");
 	assert_int_equal(sw_strv_len(fresh), 1);
 	assert_string_equal(fresh[0], "new");
@@ -249,6 +279,101 @@ static void no_series_displaces_another(void **state)
 			    "b");
 }
 
+#define MANUAL(id, second, text)                                                                \
+	"snapshots { id: \"" id "\" host: \"us\" target: \"far\" time_ms: " #second "000 " text \
+	" } "
+#define ALONE(name) DATA(name, 1) "project: \"shop\""
+
+static void a_manual_backup_hides_no_later_scheduled_one(void **state)
+{
+#define LATER MANUAL("a", 1, BOTH(1) WHOLE("")) SNAPSHOT("b", 200, ALONE("shop_db"))
+	(void)state;
+	assert_string_equal(choose(LATER), "a:shop_files b:shop_db");
+	assert_string_equal(choose(LATER SNAPSHOT("c", 300, ALONE("shop_new"))),
+			    "a:shop_files c:shop_new b:shop_db");
+	assert_string_equal(choose_by(LATER, (struct backup_wish){.snapshot = "a"}),
+			    "a:shop_db,shop_files");
+	/* Its release is not the one that wrote the later data. */
+	assert_string_equal(choose_by(LATER, (struct backup_wish){.keeps_to_release = true}),
+			    "a:shop_db,shop_files; shop_db passes over b");
+	/* One volume of the project's own schedule would not match the others. */
+	assert_string_equal(
+		choose(SNAPSHOT("a", 1, BOTH(1) WHOLE("")) MANUAL("b", 2, ALONE("shop_db"))),
+		"a:shop_db,shop_files; shop_db passes over b");
+}
+
+static void a_renamed_volume_takes_its_own_later_backups(void **state)
+{
+#define AT_DATA(name, image) \
+	"name: \"" name "\" service: \"shop_db\" path: \"/data\" image: \"" image "\" "
+#define SAVED(name, image) "members: \"" name "\" items { " AT_DATA(name, image) "} "
+#define UPGRADED                                              \
+	"data { " AT_DATA("pg17", "postgres:17") "} " MANUAL( \
+		"a", 1, SAVED("pg15", "postgres:15") WHOLE(""))
+	(void)state;
+	assert_string_equal(choose(UPGRADED), "a:pg15; pg17 was written by postgres:15");
+	assert_string_equal(
+		choose(UPGRADED SNAPSHOT("b", 2, SAVED("pg17", "postgres:17") "project: \"shop\"")),
+		"b:pg17");
+}
+
+static void a_restore_acts_only_on_the_record(void **state)
+{
+#define FOLDER "/var/lib/swarm/projects/shop/files/config"
+#define NOW    "data { name: \"shop_db\" } data { name: \"" FOLDER "\" } "
+	(void)state;
+	assert_string_equal(
+		choose(NOW SNAPSHOT("a", 1,
+				    DATA("shop_db", 1) WHOLE("unsaved { name: \"" FOLDER
+							     "\" state: MOUNT_AS_SENT }"))),
+		"a:shop_db,sent " FOLDER);
+	assert_string_equal(choose(NOW SNAPSHOT("a", 1, DATA("shop_db", 1) WHOLE(""))),
+			    "a:shop_db; " FOLDER " stays");
+	assert_string_equal(
+		choose(SNAPSHOT("a", 1,
+				DATA("shop_db", 1) WHOLE(
+					"unsaved { name: \"agent\" state: MOUNT_LEFT_OUT }"))),
+		"a:shop_db; agent stays");
+}
+
+static void data_that_was_brought_back_has_not_started_empty(void **state)
+{
+	(void)state;
+	/* The backups from before the empty start have been removed. */
+	assert_string_equal(choose(SNAPSHOT("c", 3, DATA("shop_db", 2) WHOLE("")) SNAPSHOT(
+				    "e", 5,
+				    "members: \"shop_db\" items { name: \"shop_db\" series: 1 "
+				    "is_continued: true } " WHOLE(""))),
+			    "e:shop_db");
+}
+
+static void of_two_projects_the_newer_backup_gets_a_name(void **state)
+{
+	sw_automsg Pb__StackBackupsReply *list = read_list(
+		SNAPSHOT("a", 1, DATA("pgdata", 1) DATA("shop_files", 1) WHOLE("")) SNAPSHOT(
+			"b", 2,
+			DATA("pgdata", 1) DATA("store_files", 1) "project: \"store\" point { }"));
+
+	(void)state;
+	for (size_t first = 0; first < 2; first++) {
+		sw_auto(restore_table) struct restore_table shop = {0}, store = {0};
+		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
+		struct backup_wish wish = {"shop", .until_ms = INT64_MAX, .is_project = true};
+		struct restore_table *tables[2];
+		struct sw_error err;
+
+		assert_int_equal(restore_table_make(list, &wish, &shop, &err), 0);
+		wish.volume = "store";
+		assert_int_equal(restore_table_make(list, &wish, &store, &err), 0);
+		tables[first] = &shop;
+		tables[1 - first] = &store;
+		restore_tables_settle_claims(tables, 2);
+		describe_sources(&shop, &b);
+		describe_sources(&store, &b);
+		assert_string_equal(sw_buf_str(&b), "a:shop_files b:pgdata,store_files");
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -260,6 +385,11 @@ int main(void)
 		cmocka_unit_test(a_renamed_volume_is_followed_by_its_place),
 		cmocka_unit_test(a_restored_cluster_goes_on_from_its_ancestor),
 		cmocka_unit_test(no_series_displaces_another),
+		cmocka_unit_test(a_manual_backup_hides_no_later_scheduled_one),
+		cmocka_unit_test(a_renamed_volume_takes_its_own_later_backups),
+		cmocka_unit_test(a_restore_acts_only_on_the_record),
+		cmocka_unit_test(data_that_was_brought_back_has_not_started_empty),
+		cmocka_unit_test(of_two_projects_the_newer_backup_gets_a_name),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

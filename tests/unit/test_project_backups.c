@@ -281,7 +281,82 @@ static void data_that_was_left_behind_is_no_part_of_the_project(void **state)
 	assert_null(backup_of("shop_files")->joint);
 }
 
+static void only_the_runs_of_the_schedule_count_as_scheduled(void **state)
+{
+	(void)state;
+	deploy("shop", SHOP DAILY);
+	pass_time(5 * MINUTE_MS);
+	assert_true(backup_of("shop_files")->is_running && backup_of("shop_files")->is_extra);
+	end_run("snapshot: \"aa\"");
+	pass_time(DAY_MS);
+	assert_true(backup_of("shop_files")->is_running);
+	assert_false(backup_of("shop_files")->is_extra);
+	/* A run that has saved nothing is made up for. One that has saved the database is not repeated. */
+	end_run("error: \"no connection\"");
+	pass_time(10 * MINUTE_MS);
+	assert_true(backup_of("shop_rows")->is_running);
+	assert_false(backup_of("shop_rows")->is_extra);
+	end_run("snapshot: \"bb\" joint { failures { error: \"too slow\" } }");
+	pass_time(10 * MINUTE_MS);
+	assert_true(backup_of("shop_rows")->is_running && backup_of("shop_rows")->is_extra);
+	end_run("snapshot: \"cc\"");
+
+	deploy("shop", SHOP DAILY SERVICE("shop_new", MOUNT("shop_more", "/data")));
+	pass_time(5 * MINUTE_MS);
+	assert_true(backup_of("shop_rows")->is_running && backup_of("shop_rows")->is_extra);
+}
+
+static void a_run_gets_the_policies_of_the_other_volumes(void **state)
+{
+	(void)state;
+	deploy("shop", SHOP "volume_policies { is_default: true backup { target: \"far\" cron: "
+			    "\"@daily\" keep_last: 30 } } "
+			    "volume_policies { source: \"shop_files\" backup { target: \"far\" "
+			    "cron: \"@daily\" keep_last: 1 } } " LOGS);
+	pass_time(5 * MINUTE_MS);
+	const Pb__GroupBackup *b = backup_of("shop_files");
+
+	assert_int_equal(b->n_retentions, 1); /* shop_logs has another target */
+	assert_string_equal(b->retentions[0]->members[0], "shop_rows");
+	assert_string_equal(b->retentions[0]->project, "shop");
+	assert_int_equal(b->retentions[0]->policy->keep_last, 30);
+	b = backup_of("shop_rows");
+	assert_int_equal(b->n_retentions, 1);
+	assert_string_equal(b->retentions[0]->project, "");
+	assert_int_equal(b->retentions[0]->policy->keep_last, 1);
+}
+
+static void a_backup_records_the_mounts_that_it_does_not_hold(void **state)
+{
+	(void)state;
+	deploy("shop", SHOP DAILY
+	       "services { name: \"shop_agent\" mode: GLOBAL task { container { image: "
+	       "\"db\" " MOUNT("shop_spool",
+			       "/data") "} } } "
+					"services { name: \"shop_idle\" task { container { image: "
+					"\"db\" " MOUNT("shop_later", "/data") "} } } ");
+	pass_time(5 * MINUTE_MS);
+	const Pb__ProjectPoint *point = backup_of("shop_rows")->joint->point;
+
+	assert_int_equal(point->n_absent, 0);
+	assert_int_equal(point->n_unsaved, 2);
+	assert_string_equal(point->unsaved[0]->name, "shop_spool");
+	assert_int_equal(point->unsaved[0]->state, PB__MOUNT_STATE__MOUNT_LEFT_OUT);
+	assert_string_equal(point->unsaved[1]->name, "shop_later");
+	assert_int_equal(point->unsaved[1]->state, PB__MOUNT_STATE__MOUNT_AS_SENT);
+	assert_string_equal(backup_of("shop_rows")->items[0]->image, "db");
+}
+
 /* ---- restores ---- */
+
+static void data_that_the_backup_does_not_know_stays_even_in_a_restored_group(void **state)
+{
+	(void)state;
+	deploy("shop", SERVICE("shop_db", MOUNT("shop_rows", "/data") MOUNT("shop_new", "/new"))
+			       SERVICE("shop_web", MOUNT("shop_files", "/data")));
+	assert_string_equal(restore(BACKUP), "nothing was restored, because the backup lacks "
+					     "shop_new, which stays as it is now");
+}
 
 static void data_follows_its_place(void **state)
 {
@@ -358,6 +433,10 @@ int main(void)
 		TEST(status_tells_of_a_backup_that_is_not_whole),
 		TEST(an_upgrade_skips_no_backup),
 		TEST(data_that_was_left_behind_is_no_part_of_the_project),
+		TEST(only_the_runs_of_the_schedule_count_as_scheduled),
+		TEST(a_run_gets_the_policies_of_the_other_volumes),
+		TEST(a_backup_records_the_mounts_that_it_does_not_hold),
+		TEST(data_that_the_backup_does_not_know_stays_even_in_a_restored_group),
 		TEST(data_follows_its_place),
 		TEST(a_backup_that_lacks_data_needs_consent),
 		TEST(shared_data_needs_consent),

@@ -1,0 +1,148 @@
+#include "cli/backup/restore_report.h"
+
+#include "base/json.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/backup/project_calls.h"
+#include "cli/output/question.h"
+#include "cli/output/table.h"
+#include "proto/volume_group.h"
+
+/* ---- the table ---- */
+
+static json_t *describe_backup(const Pb__BackupSnapshot *s)
+{
+	if (s == NULL)
+		return json_string("none");
+	return json_sprintf("%.16s %.8s", utc_text(s->time_ms).text, s->id);
+}
+
+static json_t *describe_choice(const struct restore_row *row)
+{
+	if (row->action == ROW_STAYS)
+		return json_string("stays as it is");
+	if (row->action == ROW_AS_SENT && *row->saved.name == '/')
+		return json_string("as the project sends it");
+	if (row->action != ROW_RESTORED)
+		return json_string("starts empty");
+	bool is_newest = row->newest != NULL && sw_streq(row->chosen->id, row->newest->id);
+
+	return is_newest ? json_string("the same") : describe_backup(row->chosen);
+}
+
+static json_t *describe_writer(const struct restore_row *row)
+{
+	if (row->action != ROW_RESTORED)
+		return json_string("");
+	if (restore_row_changes_image(row))
+		return json_sprintf("%s (now %s)", row->saved.image, row->present_image);
+	return json_string(*row->saved.image != 0 ? row->saved.image : "not recorded");
+}
+
+static json_t *make_row(const struct restore_row *row)
+{
+	sw_autofree char *name = restore_row_display_name(row);
+
+	return json_pack("{so?, so?, so?, so?}", "Data", json_string(name), "NewestBackup",
+			 describe_backup(row->newest), "Chosen", describe_choice(row), "WrittenBy",
+			 describe_writer(row));
+}
+
+void restore_report_print(const struct reporter *out, struct restore_table *const *tables, size_t n)
+{
+	static const char format[] =
+		"table {{.Data}}\t{{.NewestBackup}}\t{{.Chosen}}\t{{.WrittenBy}}";
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 22);
+	sw_autojson json_t *rows = json_array();
+	struct sw_error err;
+
+	for (size_t i = 0; i < n; i++)
+		for (size_t k = 0; k < tables[i]->n_rows; k++)
+			if (tables[i]->rows[k].action != ROW_CLAIMED)
+				json_array_append_new(rows, make_row(&tables[i]->rows[k]));
+	if (json_array_size(rows) == 0)
+		return;
+	if (table_render(rows, NULL, format, NULL, &text, &err) != 0)
+		reporter_warn(out, "can't show which backups were chosen: %s", err.msg);
+	fputs(sw_buf_str(&text), out->out);
+	fflush(out->out);
+}
+
+/* ---- sentences about a row ---- */
+
+char *restore_report_passed_over(const struct restore_row *row)
+{
+	const Pb__BackupSnapshot *s = row->passed_over;
+	sw_autofree char *name = restore_row_display_name(row);
+
+	if (s == NULL || row->action == ROW_CLAIMED)
+		return NULL;
+	return sw_asprintf("%s has a newer backup, %.8s of %s, which is passed over because it "
+			   "would not match the rest of the project",
+			   name, s->id, utc_text(s->time_ms).text);
+}
+
+char *restore_report_other_image(const struct restore_row *row)
+{
+	sw_autofree char *name = restore_row_display_name(row);
+
+	if (!restore_row_changes_image(row))
+		return NULL;
+	return sw_asprintf("the backup of %s was written by %s, but its service has the image %s "
+			   "now, which may refuse those files or convert them",
+			   name, row->saved.image, row->present_image);
+}
+
+char *restore_report_outdated(const struct restore_row *row)
+{
+	sw_autofree char *name = restore_row_display_name(row);
+
+	if (!restore_row_is_outdated(row))
+		return NULL;
+	return sw_asprintf(
+		"%s comes from the older snapshot %.8s, because no backup of it was found in %s",
+		name, row->chosen->id, row->absent->target);
+}
+
+char *restore_report_no_backup(const struct restore_row *row)
+{
+	sw_autofree char *name = restore_row_display_name(row);
+
+	if (row->action != ROW_STAYS && row->action != ROW_EMPTIED)
+		return NULL;
+	return sw_asprintf("there is no backup of %s from that time", name);
+}
+
+void restore_report_own_paths(const struct reporter *out, const Pb__VolumeStatusReply *status)
+{
+	const Pb__GroupOperation *op = group_operation(status->group);
+
+	for (size_t i = 0; i < op->n_own_paths; i++)
+		reporter_warn(
+			out,
+			"%s has a folder of its own at %s, which the restore has not changed. "
+			"What tasks have written there since the backup is still in that "
+			"folder, and not in \"swarmctl volume ls\"",
+			status->primary, op->own_paths[i]);
+}
+
+/* ---- the question ---- */
+
+enum restore_answer restore_report_ask(const struct reporter *out, bool offers_release,
+				       bool stops_unanswered)
+{
+	/* The words are in the order of enum restore_answer. */
+	const char *const answers[] = {"no", "yes", offers_release ? "release" : NULL, NULL};
+	const struct question question = {
+		offers_release ? "Restore all the same? [y]es, [n]o, or with the backup's [r]elease"
+			       : "Restore all the same? [y]es, [n]o",
+		answers, stops_unanswered ? "stopping" : "restoring", QUESTION_COUNTDOWN_S};
+
+	if (!question_is_possible(out))
+		return RESTORE_GO_ON;
+	int answer = question_ask(&question);
+
+	if (answer == QUESTION_UNANSWERED)
+		return stops_unanswered ? RESTORE_STOP : RESTORE_GO_ON;
+	return (enum restore_answer)answer;
+}

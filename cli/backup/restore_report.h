@@ -1,0 +1,26 @@
+/** Shows the table of a restore (proto/restore_table.h), and says what in it deserves a second look. */
+#pragma once
+
+#include "cli/client/reporter.h"
+#include "proto/restore_table.h"
+
+/** Prints the rows of all the tables as one. */
+void restore_report_print(const struct reporter *out, struct restore_table *const *tables,
+			  size_t n);
+
+/** Each returns a sentence without its full stop, or NULL if it does not apply. The caller frees it. */
+char *restore_report_passed_over(const struct restore_row *row);
+char *restore_report_other_image(const struct restore_row *row);
+char *restore_report_outdated(const struct restore_row *row);
+char *restore_report_no_backup(const struct restore_row *row);
+
+/** Names the node's own folders that a restore which has ended did not change. */
+void restore_report_own_paths(const struct reporter *out, const Pb__VolumeStatusReply *status);
+
+enum restore_answer { RESTORE_STOP, RESTORE_GO_ON, RESTORE_WITH_RELEASE };
+/**
+ * Asks a person whether to restore in spite of the warnings. A script is not asked, and goes on. So does
+ * a command whose question nobody answers, unless `stops_unanswered`.
+ */
+enum restore_answer restore_report_ask(const struct reporter *out, bool offers_release,
+				       bool stops_unanswered);
