@@ -16,6 +16,16 @@ rerun_as_root() {
 	exec sudo env "${variables[@]}" "$0" "$@"
 }
 
+# Drops the variables with which the manual has users choose a lab, a cluster or a project. Otherwise every test would
+# take the lab that LAB names, and a command meant for a lab could reach a real cluster.
+forget_users_settings() {
+	local name
+	for name in LAB "${!LAB_@}" "${!SWARM_@}" "${!DOCKER_@}" "${!COMPOSE_@}"; do
+		[[ $name =~ ^SWARM_(BIN|IN_CHROOT|SLOWDOWN|TEST_CASES)$ ]] || unset "$name"
+	done
+	PATH=${PATH//\/usr\/libexec\/swarm-compose:/}
+}
+
 # build_release [TARGET...]: brings build/release up to date. By default that includes the tests.
 build_release() {
 	mkdir -p "$repo_dir/build"
