@@ -3,12 +3,13 @@
 # Test old_release_0_1: slow, 300 s: 2b36ae86
 # Test old_release_0_2: slow, 300 s: 0bc165bf
 # Test old_release_0_3: slow, 470 s: ccd72428
+# Test old_release_0_4: slow, 470 s: 4abf6aa9
 # Usage: old_release.sh [COMMIT [hold]]
 # Builds an earlier release from git, fills a cluster with every kind of object, and upgrades it node by node under
 # requests. Then it updates the services, reboots the nodes, reads everything back, and restores the old backup.
 # With "hold", the cluster keeps the old release's data format throughout.
 set -uo pipefail
-commit=${1:-4abf6aa9} format_upgrade=${2:-now}
+commit=${1:-57d63dca5} format_upgrade=${2:-now}
 LAB=${LAB:-old${commit:0:4}}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -32,6 +33,10 @@ before_0_4() { old_release_has audit || "$@"; } # COMMAND...
 . "$integration_dir/old_release/team.sh"
 # shellcheck source=tests/integration/old_release/own_data.sh
 . "$integration_dir/old_release/own_data.sh"
+since_0_5() { ! old_release_has stack restore || "$@"; } # COMMAND...
+before_0_5() { old_release_has stack restore || "$@"; } # COMMAND...
+# shellcheck source=tests/integration/old_release/kept.sh
+. "$integration_dir/old_release/kept.sh"
 old_ctl() { on_node "$1" timeout 300 "$old_release/swarmctl" --run-dir "$run_dir/$1/run" "${@:2}"; }
 runs_new_manager() { [ "/proc/$(<"$run_dir/$1/run/manager.pid")/exe" -ef "$new_release/swarm-managerd" ]; }
 with_context() { # NAME ARGS...
@@ -141,6 +146,8 @@ since_0_2 check_shop "at first"
 since_0_4 create_own_data
 since_0_4 create_team
 since_0_4 check_team "at first"
+since_0_5 create_kept
+since_0_5 check_kept "at first"
 since_0_3 note_history
 check "the objects can be listed" list_objects n1
 objects=$(<"$work_dir/out") containers=$(list_containers)
@@ -184,9 +191,10 @@ for n in n4 n3 n1 n2; do
 	since_0_2 check_shop "with $n upgraded"
 	since_0_3 check_past "with $n upgraded"
 	since_0_4 check_team "with $n upgraded"
+	since_0_5 check_kept "with $n upgraded"
 	check "a search of the logs finds a line" within 30 output_matches 'sesame hello' search_logs SESAME
 	check "and leaves out the others" within 30 output_lacks sesame search_logs nowhere
-	[ $n != n1 ] || check "no task gets secret variables while an old node could run it" \
+	[ $n != n1 ] || before_0_5 check "no task gets secret variables while an old node could run it" \
 		output_matches 'format version 0\.5' not deploy_secret_variable
 	# n1 runs restic: first it is the older of the two nodes, then the newer.
 	[ $n != n4 ] || since_0_2 check_shop_backups "from a new node to an old manager" early
@@ -229,6 +237,7 @@ since_0_2 check_shop_with_new_swarmctl
 since_0_3 check_past "with the new swarmctl"
 since_0_4 check_team_with_new_swarmctl
 since_0_4 check_own_data
+since_0_5 check_kept_with_new_swarmctl
 since_0_3 finish_moves
 
 echo "== reboot each node, for longer than the node timeout"
@@ -245,6 +254,7 @@ check_rows "after the reboots"
 since_0_2 check_shop "after the reboots"
 since_0_3 check_past "after the reboots"
 since_0_4 check_team "after the reboots"
+since_0_5 check_kept "after the reboots"
 since_0_3 start_stopped_service
 for round in 2 3; do
 	check "the databases are updated" deploy $round
@@ -269,5 +279,6 @@ if [ -e backup ]; then
 	check_objects n1
 	since_0_2 check_shop_after_restore
 fi
+since_0_5 check_kept_cluster_returns
 cd /
 finish_test

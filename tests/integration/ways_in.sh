@@ -1,11 +1,12 @@
 #!/bin/bash
 # Test: functional, 90 s
 # Test ways_in_0_3: slow, 90 s: ccd72428
+# Test ways_in_0_4: slow, 90 s: 4abf6aa9
 # Usage: ways_in.sh [COMMIT]
 # Deploys one file by each way in, onto each kind of stack, with the clients of an earlier release and of this one.
 # The cluster begins with the earlier release, and is then upgraded. docs/stacks.md, "Three sets of rules", has the answers.
 set -uo pipefail
-commit=${1:-4abf6aa9}
+commit=${1:-57d63dca5}
 LAB=${LAB:-ways${commit:0:4}}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -57,7 +58,7 @@ new_client_and_managers="
 plan_of_stack   compose   compose  kept      1     changes from Compose's rules.*runs again.*To go back
 plan_of_up      mixed     mixed    kept      many  because it changes between Compose's rules and those of a stack
 rollback        compose   compose  replaced  ends  Returning to generation 1"
-# An older client sends the same with and without --rules stack, so the managers choose what loses no data.
+# A client before release 0.5 sends the same with and without --rules stack, so the managers choose what loses no data.
 old_client="
 stack_deploy    compose   compose  kept      1     keeps Compose's rules.*--rules stack. with swarmctl 0.5
 stack_deploy    compose3  compose  kept      1     keeps Compose's rules.*--rules stack. with swarmctl 0.5
@@ -251,6 +252,7 @@ echo "== the old client, with the new managers"
 old_compose_ways=$compose_ways
 # Release 0.3 does not answer to the name docker-compose.
 [ "$commit" != ccd72428 ] || old_compose_ways=$(grep -v ^docker_compose <<<"$compose_ways")
+[[ $commit =~ ^(ccd72428|4abf6aa9)$ ]] || old_client=$new_client
 run_table old "$old_compose_ways" "$onto_other_rules" "$old_client"
 if [ $# = 0 ]; then # these don't depend on the earlier release
 	echo "== the new client and Docker's, with the new managers"
