@@ -195,19 +195,26 @@ static void back_up(void)
 	REQUIRE(managers_commit(tx) == 0);
 }
 
-static void restore(void)
+static void request_restore(const char *options)
 {
 #define MEMBERS "members: \"shop_rows\" members: \"shop_files\" members: \"shop_jobs\" "
 #define ZEROS   "00000000000000000000000000000000"
 	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
-	sw_automsg Pb__StackRestoreRequest *r = msg_text_read(
-		&pb__stack_restore_request__descriptor,
-		"stack: \"shop\" sources { " MEMBERS
-		"snapshot { target: \"offsite\" id: \"" ZEROS ZEROS "\" " MEMBERS "} }");
+	sw_autofree char *text =
+		sw_asprintf("%s stack: \"shop\" sources { " MEMBERS
+			    "snapshot { target: \"offsite\" id: \"" ZEROS ZEROS "\" " MEMBERS "} }",
+			    options);
+	sw_automsg Pb__StackRestoreRequest *r =
+		msg_text_read(&pb__stack_restore_request__descriptor, text);
 	sw_automsg Pb__StackRestoreReply *reply = msg_new(&pb__stack_restore_reply__descriptor);
 
 	REQUIRE(project_restore_request(tx, r, reply, &(struct sw_error){0}) == 0);
 	REQUIRE(managers_commit(tx) == 0);
+}
+
+static void restore(void)
+{
+	request_restore("");
 }
 
 static bool has_whole_snapshot(void)
@@ -245,6 +252,42 @@ static void finish_restore(void)
 
 		REQUIRE(s->data.is_restored && s->has_kept);
 	}
+}
+
+/* ---- a restore that brings its release ---- */
+
+static bool is_held(void)
+{
+	return group_operation(group_of(DB))->stopped_ms != 0;
+}
+
+/* Were the data replaced sooner, the release that is being given up would start on it. */
+static void restore_with_release(bool client_lives)
+{
+	request_restore("brings_release: true");
+	tick_until(is_held);
+	for (int i = 0; i < LONG_TICKS; i++) {
+		tick();
+		REQUIRE(!w.has_switched);
+	}
+	if (client_lives)
+		request_restore("has_deployed_release: true");
+	tick_until(is_all_well);
+	REQUIRE(w.has_switched == client_lives);
+}
+
+static void try_restore_with_release(bool client_lives)
+{
+	int status = 0;
+
+	fflush(stdout);
+	pid_t pid = fork();
+
+	if (pid == 0) {
+		restore_with_release(client_lives);
+		_exit(0);
+	}
+	REQUIRE(pid > 0 && waitpid(pid, &status, 0) == pid && status == 0);
 }
 
 /* ---- faults ---- */
@@ -333,6 +376,8 @@ static bool run(void *arg, uint64_t seed)
 	int n_backup_steps = go_through("backup", finish_backup);
 
 	REQUIRE(has_whole_snapshot());
+	try_restore_with_release(/* client_lives */ true);
+	try_restore_with_release(/* client_lives */ false);
 	restore();
 	int n_restore_steps = go_through("restore", finish_restore);
 
