@@ -87,6 +87,7 @@ int stack_risks_begin(struct deployment *d, struct sw_error *err)
 		.stack = d->spec->name,
 		.declared = &d->index,
 		.offers_carry_data = !d->is_rollback,
+		.is_rollback = d->is_rollback,
 		.renews_volumes = r->renew_anonymous_volumes ||
 				  (r->intent != NULL && r->intent->renews_named_volumes),
 		.warnings = &d->reply->warnings,

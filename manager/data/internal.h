@@ -41,6 +41,8 @@ const char *review_node_name(const struct store *s, uint64_t node_id);
 /* ---- the rules, one in each file ---- */
 
 void losses_find(struct data_review *r);
+void global_losses_find(struct data_review *r);
+void empty_returns_find(struct data_review *r);
 void second_writers_find(struct data_review *r);
 void discarded_data_find(struct data_review *r);
 void newer_backups_find(struct data_review *r);

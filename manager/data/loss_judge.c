@@ -342,6 +342,48 @@ static void check_subpath(struct data_review *r, const struct sighting *was,
 					 was->copy->name, was->copy->node_id, text, advice});
 }
 
+/* The store is asked, because the transaction drops each former place once it has been judged. */
+static bool had_data_too(struct data_review *r, const struct sighting *was, const struct place *p)
+{
+	const struct store *store = store_tx_get_store(r->tx);
+	struct store_iter it = {0};
+
+	if (was->service != NULL)
+		return places_have_source_of(
+			review_places_before(r, was->service, was->place->slot), p);
+	if (p->name ==
+	    NULL) /* a cache has no record that could tell, and is no place for the data */
+		return true;
+	for (const Pb__VolumeCopy *c; (c = store_next_volume_copy(store, p->name, &it)) != NULL;)
+		for (size_t i = 0; i < c->n_former_places; i++)
+			if (sw_streq(c->former_places[i]->service, was->place->service))
+				return true;
+	return false;
+}
+
+/* As with a subpath, both are still mounted, so there is nothing to carry or to list. */
+static void check_swap(struct data_review *r, const struct sighting *was, const Pb__Service *heir,
+		       const struct places *after)
+{
+	const char *name = was->copy->name, *target = was->place->target;
+	const struct place *now = places_find_usurper(after, name, target);
+
+	if (now == NULL || was->place->n_writers == 0 || !had_data_too(r, was, now) ||
+	    !review_copy_is_written(r, was->copy))
+		return;
+	sw_autofree char *shown = member_display_name(name),
+			 *other = member_display_name(place_source(now));
+	char *text = sw_asprintf("service %s gets other files at %s: it now mounts \"%s\" there, "
+				 "and \"%s\" is mounted at %s",
+				 heir->spec->name, target, other, shown,
+				 places_find_name(after, name)->target);
+	char *advice =
+		sw_asprintf("to keep its files there, mount \"%s\" at %s again", shown, target);
+
+	review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, heir->spec->name, name,
+					 was->copy->node_id, text, advice});
+}
+
 void loss_judge(struct search *search, const struct sighting *was, const Pb__Service *heir)
 {
 	struct data_review *r = search->review;
@@ -352,6 +394,7 @@ void loss_judge(struct search *search, const struct sighting *was, const Pb__Ser
 	const struct places *after = review_places_after(r, heir, was->place->slot);
 
 	check_subpath(r, was, heir, after);
+	check_swap(r, was, heir, after);
 	if (stays_in_place(was, heir, after))
 		return;
 	if (!was->copy->unchanged) {

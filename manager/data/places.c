@@ -40,6 +40,31 @@ const struct place *places_find_name(const struct places *p, const char *name)
 	return sw_strmap_get(&p->by_name, name);
 }
 
+const char *place_source(const struct place *p)
+{
+	return p->name ?: p->mount != NULL ? p->mount->source : "";
+}
+
+bool places_have_source_of(const struct places *list, const struct place *p)
+{
+	if (p->name != NULL && places_find_name(list, p->name) != NULL)
+		return true;
+	for (size_t i = 0; i < places_count(list); i++)
+		if (sw_streq(place_source(places_nth(list, i)), place_source(p)))
+			return true;
+	return false;
+}
+
+const struct place *places_find_usurper(const struct places *p, const char *name,
+					const char *target)
+{
+	const struct place *there = places_find_target(p, target);
+
+	if (there == NULL || *place_source(there) == 0 || sw_streq(place_source(there), name))
+		return NULL;
+	return places_find_name(p, name) != NULL ? there : NULL;
+}
+
 /* Takes ownership of the place's name. The first place at a target covers the later ones. */
 static void add_place(struct places *list, const char *target, struct place place)
 {

@@ -43,6 +43,12 @@ static inline const struct place *places_nth(const struct places *p, size_t i)
 /** `target` must be clean. These return NULL if there is no such place. */
 const struct place *places_find_target(const struct places *p, const char *target);
 const struct place *places_find_name(const struct places *p, const char *name);
+/** Returns the place's name, or for one without a record, such as a cache, its source or "". */
+const char *place_source(const struct place *p);
+bool places_have_source_of(const struct places *list, const struct place *p);
+/** If `name` is among the places, but other data is at `target`, returns the latter. Otherwise NULL. */
+const struct place *places_find_usurper(const struct places *p, const char *name,
+					const char *target);
 
 /** How many of the service's slots are examined, so that a huge service deploys quickly. */
 uint32_t places_count_slots(const Pb__Service *service);

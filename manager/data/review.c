@@ -177,6 +177,8 @@ void review_compare(struct data_review *r)
 	if (r->n_changes == 0)
 		return;
 	losses_find(r);
+	global_losses_find(r);
+	empty_returns_find(r);
 	second_writers_find(r);
 	discarded_data_find(r);
 	newer_backups_find(r);

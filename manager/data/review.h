@@ -22,7 +22,8 @@ struct data_review {
 	const char *stack;          /* "" for a change outside stacks */
 	const struct stack_index *declared; /* a deploy's services; NULL for any other change */
 	bool offers_carry_data;             /* repeating the command with that option would help */
-	bool renews_volumes;                /* the command asks for empty anonymous volumes */
+	bool is_rollback;
+	bool renews_volumes; /* the command asks for empty anonymous volumes */
 	char ***warnings;
 	size_t *n_warnings;
 

@@ -235,6 +235,19 @@ static bool is_displaced(const struct sight *was, const struct view *now)
 	       !sw_streq(home->name, was->name);
 }
 
+/* The program still has the data, but where it looks for that, it finds what it had elsewhere. */
+static bool is_swapped(const struct view *before, const struct sight *was, const struct view *now)
+{
+	for (size_t i = 0; was->writes && i < now->n; i++) {
+		const struct sight *there = &now->sights[i];
+
+		if (sw_streq(there->path, was->path))
+			return *there->name != 0 && !sw_streq(there->name, was->name) &&
+			       find_name(before, there->name) != NULL;
+	}
+	return false;
+}
+
 static bool is_near(const char *a, const char *b)
 {
 	return member_contains(a, b) || member_contains(b, a);
@@ -270,7 +283,7 @@ static enum verdict judge_sight(const struct sim *s, const struct past *p,
 		return VERDICT_SAFE;
 	const struct sight *still = find_name(now, was->name);
 
-	if (still != NULL && is_displaced(was, now))
+	if (still != NULL && (is_displaced(was, now) || is_swapped(before, was, now)))
 		return still->is_cache ? VERDICT_EITHER
 				       : VERDICT_HIDDEN; /* the file calls it scratch */
 	if (still != NULL)

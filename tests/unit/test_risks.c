@@ -293,6 +293,57 @@ static void a_service_rollback_names_what_it_hides(void **state)
 	assert_true(is_hidden("vb"));
 }
 
+static void swapped_paths_are_a_risk(void **state)
+{
+#define BOTH(a, b) SERVICE("shop_db", VOLUME_AT("va", a) VOLUME_AT("vb", b))
+	(void)state;
+	up(BOTH("/data", "/logs"));
+	assert_has(plan(WRITTEN("va") UNWRITTEN("vb"), BOTH("/logs", "/data")),
+		   "hidden-data: service shop_db gets other files at /data: it now mounts \"vb\" "
+		   "there, and \"va\" is mounted at /logs");
+	assert_int_equal(last->risk_report->n_risks, 1);
+	assert_no_risk(plan(UNWRITTEN("va") UNWRITTEN("vb"), BOTH("/logs", "/data")));
+	assert_no_risk(plan(WRITTEN("va") WRITTEN("vb"), BOTH("/rows", "/logs")));
+}
+
+static void a_global_service_that_gets_another_volume_is_a_risk(void **state)
+{
+#define GLOBAL(mounts) SERVICE_WITH("shop_db", "mode: GLOBAL", ON_N1, mounts)
+	(void)state;
+	up(GLOBAL(VOLUME_AT("va", "/data")));
+	assert_has(plan("", GLOBAL(VOLUME_AT("vb", "/data"))), "wants va\n");
+	assert_has(plan(WRITTEN("va"), GLOBAL(VOLUME_AT("vb", "/data"))),
+		   "hidden-data: service shop_db no longer finds its files at /data: they are in "
+		   "\"va\" on n1; to keep them, mount \"va\" at /data again");
+	assert_false(last->risk_report->risks[0]->can_carry);
+	assert_has(plan(WRITTEN("va"), GLOBAL("")), "hidden-data");
+	assert_no_risk(plan(UNWRITTEN("va"), GLOBAL(VOLUME_AT("vb", "/data"))));
+	assert_no_risk(plan(WRITTEN("va"), GLOBAL(VOLUME_AT("va", "/rows"))));
+	assert_no_risk(plan(WRITTEN("va"), SERVICE("shop_web", "")));
+	up(GLOBAL(VOLUME_AT("va", "/data") VOLUME_AT("vb", "/logs")));
+	assert_has(plan(WRITTEN("va"), GLOBAL(VOLUME_AT("va", "/logs") VOLUME_AT("vb", "/data"))),
+		   "no longer finds its files at /data");
+}
+
+static void a_rollback_to_deleted_data_says_that_it_starts_empty(void **state)
+{
+#define GO_BACK "ref: shop dry_run: true risk_terms { }"
+	(void)state;
+	up(DB("va"));
+	up(SERVICE("shop_db", ""));
+	assert_lacks(call_with_terms(ctl_tx_for_stack_rollback,
+				     &pb__stack_rollback_request__descriptor, GO_BACK),
+		     "starts empty");
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copies_find(tx, "va", 1)->id);
+	commit(w, tx);
+	store_tx_free(tx);
+	assert_has(call_with_terms(ctl_tx_for_stack_rollback,
+				   &pb__stack_rollback_request__descriptor, GO_BACK),
+		   "service shop_db starts empty at /data: no node is known to have \"va\"");
+}
+
 /* ---- images ---- */
 
 static void a_moved_tag_with_another_major_version_is_a_risk(void **state)
@@ -492,6 +543,9 @@ int main(void)
 		RISK_TEST(another_program_at_the_same_path_gets_no_files_unasked),
 		RISK_TEST(another_subpath_is_a_risk),
 		RISK_TEST(a_service_rollback_names_what_it_hides),
+		RISK_TEST(swapped_paths_are_a_risk),
+		RISK_TEST(a_global_service_that_gets_another_volume_is_a_risk),
+		RISK_TEST(a_rollback_to_deleted_data_says_that_it_starts_empty),
 		RISK_TEST(a_moved_tag_with_another_major_version_is_a_risk),
 		RISK_TEST(a_mount_that_leaves_a_volume_path_is_inherited),
 		RISK_TEST(under_a_stacks_rules_that_edit_is_a_risk),
