@@ -409,6 +409,42 @@ static bool takes_independent_names(const struct command *c)
 	return c->max_args == SIZE_MAX && !command_is_of_compose(c);
 }
 
+/* Whether `context use`, or the lack of any context, has led to another cluster than the project's. */
+static bool has_strayed_from_pin(const struct resolver *r)
+{
+	const char *pin = r->project.files.context, *selected = cli_selected_context(r->cli);
+	bool names_cluster =
+		cli_option_value(r->cli, "context") != NULL || getenv("SWARM_CONTEXT") != NULL;
+
+	return pin != NULL && !names_cluster &&
+	       !sw_streq(pin, *selected != 0 ? selected : "default");
+}
+
+/* The commands that need no name go to the pinned cluster, so the user may not know of the other. */
+static int check_full_names(const struct resolver *r, struct sw_error *err)
+{
+	const char *selected = cli_selected_context(r->cli);
+
+	if (!r->project.is_loaded || !has_strayed_from_pin(r))
+		return 0;
+	for (const struct word *w = r->words; w < r->words + r->n_words; w++) {
+		struct reading own = {0};
+		bool is_own_full_name =
+			name_read(w->name, &w->placeholder, &r->project.catalog, &own) &&
+			!own.is_short;
+
+		reading_fini(&own);
+		if (is_own_full_name && w->placeholder.effect == EFFECT_DESTROYS)
+			return sw_fail(err, SW_EPRECOND,
+				       "nothing was changed: %s is of this folder's project, which "
+				       "is pinned to the context %s (x-context), but %s is "
+				       "selected. Name the cluster with --context",
+				       w->name, r->project.files.context,
+				       *selected != 0 ? selected : "default");
+	}
+	return 0;
+}
+
 static int point_out_namesakes(struct resolver *r, struct sw_error *err)
 {
 	const char *pin = r->project.files.context;
@@ -480,6 +516,8 @@ int names_resolve(struct cli *cli, char ***ret_values, struct sw_error *err)
 	int rc = command_is_of_compose(cli->command) ? resolve_keys(&r, err)
 						     : resolve_names(&r, err);
 
+	if (rc == 0 && !command_is_of_compose(cli->command)) /* those go to the pin by themselves */
+		rc = check_full_names(&r, err);
 	if (rc != 0 || (rc = point_out_namesakes(&r, err)) != 0)
 		return rc;
 	if (r.guesses != NULL)
