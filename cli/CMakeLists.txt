@@ -9,7 +9,7 @@ sw_library(cli_service DIR service DEPS cli_client compose)
 sw_library(cli_ssh DIR ssh DEPS cli_client)
 sw_embed(sw_cli_ssh ssh_scripts cli/ssh/scripts.h
 	${CMAKE_CURRENT_SOURCE_DIR}/ssh/remote.sh ${PROJECT_SOURCE_DIR}/deploy/install.sh)
-sw_library(cli_backup DIR backup DEPS cli_output)
+sw_library(cli_backup DIR backup DEPS cli_deploy)
 sw_library(cli_map DIR map DEPS cli_output compose)
 sw_library(cli_image DIR image DEPS cli_output compose front PACKAGES PkgConfig::ZSTD)
 sw_library(cli_project DIR project DEPS cli_output compose project)

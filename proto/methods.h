@@ -142,6 +142,7 @@ static inline bool control_method_is_audited(unsigned callers)
 	X(Audit, audit, RPC_NOT_ROUTED, FOR_FULL)                     \
 	X(KeptDeploy, kept_deploy, RPC_TO_LEADER, FOR_FULL)           \
 	X(KeptFetch, kept_fetch, RPC_TO_LEADER, FOR_FULL)             \
+	X(KeptPlan, kept_plan, RPC_TO_LEADER, FOR_FULL)               \
 	X(NodeBuild, node_build, RPC_NOT_ROUTED, FOR_PROJECT_WRITERS) \
 	X(ProjectGet, project_get, RPC_TO_LEADER_WITH_RETRY, FOR_ALL)
 

@@ -2,6 +2,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/deploy/review.h"
+#include "cli/output/plan.h"
 #include "proto/kept.pb-c.h"
 #include "proto/msg.h"
 
@@ -48,16 +50,42 @@ static void fetch_on_event(const ProtobufCMessage *m, void *arg)
 	}
 }
 
+static int fetch(struct client *client, const struct reporter *out,
+		 const Pb__KeptReleaseRequest *request, char ***ret_lacks, struct sw_error *err)
+{
+	const struct client_stream_ops ops = {.on_message = fetch_on_event,
+					      .timeout_ms = FETCH_TIMEOUT_MS};
+	struct fetch f = {out, ret_lacks};
+
+	return call(client, METHOD_KeptFetch, request, &ops, &f, err);
+}
+
 int kept_release_fetch(struct client *client, const struct reporter *out, const char *target,
 		       const char *stack, const char *release, char ***ret_lacks,
 		       struct sw_error *err)
 {
 	const Pb__KeptReleaseRequest request = make_request(target, stack, release);
-	const struct client_stream_ops ops = {.on_message = fetch_on_event,
-					      .timeout_ms = FETCH_TIMEOUT_MS};
-	struct fetch f = {out, ret_lacks};
 
-	return call(client, METHOD_KeptFetch, &request, &ops, &f, err);
+	return fetch(client, out, &request, ret_lacks, err);
+}
+
+bool kept_release_fetch_for_rollback(struct client *client, const struct reporter *out,
+				     const char *stack, uint64_t generation)
+{
+	Pb__KeptReleaseRequest request = make_request(NULL, stack, NULL);
+	sw_autostrv char **lacks = NULL;
+	struct sw_error err;
+
+	request.is_for_rollback = true;
+	request.generation = generation;
+	int rc = fetch(client, out, &request, &lacks, &err);
+
+	for (size_t i = 0; i < sw_strv_len(lacks); i++)
+		reporter_warn(out, "%s", lacks[i]);
+	/* Most clusters have no such target, and that is no news to their operators. */
+	if (rc != 0 && rc != SW_EPRECOND)
+		reporter_warn(out, "can't fetch that generation from a backup target: %s", err.msg);
+	return rc == 0;
 }
 
 static void deploy_on_reply(const ProtobufCMessage *m, void *arg)
@@ -68,21 +96,70 @@ static void deploy_on_reply(const ProtobufCMessage *m, void *arg)
 		*reply = msg_clone(m);
 }
 
+static int call_for_reply(struct client *client, enum cli_method method,
+			  const Pb__KeptReleaseRequest *request, Pb__StackApplyReply **ret,
+			  struct sw_error *err)
+{
+	const struct client_stream_ops ops = {.on_message = deploy_on_reply,
+					      .timeout_ms = DEPLOY_TIMEOUT_MS};
+	sw_automsg Pb__StackApplyReply *reply = NULL;
+
+	if (call(client, method, request, &ops, &reply, err) != 0)
+		return err->code;
+	if (reply == NULL)
+		return sw_fail(err, SW_EINTERNAL, "the leader has sent no reply to the deploy");
+	*ret = take_ptr(&reply);
+	return 0;
+}
+
+static int review_on_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err)
+{
+	Pb__KeptReleaseRequest *request = (Pb__KeptReleaseRequest *)r->request;
+
+	request->risk_terms = r->terms;
+	return call_for_reply(r->client, METHOD_KeptPlan, request, ret, err);
+}
+
+/* The remedies are a deploy's. A carry would also put the present data over the restored data. */
+static void drop_remedies(Pb__RiskReport *report)
+{
+	for (size_t i = 0; report != NULL && i < report->n_risks; i++) {
+		report->risks[i]->can_carry = false;
+		msg_set_str(&report->risks[i]->advice, "");
+	}
+}
+
+int kept_release_print_plan(struct client *client, const struct reporter *out, const char *target,
+			    const char *stack, const char *release, struct sw_error *err)
+{
+	Pb__KeptReleaseRequest request = make_request(target, stack, release);
+	sw_auto(review) struct review review = {client, out, &request.base, .plan = review_on_plan};
+	sw_automsg Pb__StackApplyReply *plan = NULL;
+	int rc = review_plan(&review, &plan, err);
+
+	if (rc == SW_EUNSUPP) {
+		reporter_warn(out, "managers before release 0.6 can't show what that release "
+				   "changes. It removes the services that were added since, and "
+				   "brings back its own \"keep\" and secrets");
+		return 0;
+	}
+	if (rc != 0)
+		return rc;
+	drop_remedies(plan->risk_report);
+	plan_print(out, plan, (struct plan_style){.source = "that release"});
+	fflush(out->out);
+	return 0;
+}
+
 int kept_release_deploy(struct client *client, const struct reporter *out, const char *target,
 			const char *stack, const char *release, Pb__StackApplyReply **ret,
 			struct sw_error *err)
 {
 	const Pb__KeptReleaseRequest request = make_request(target, stack, release);
-	const struct client_stream_ops ops = {.on_message = deploy_on_reply,
-					      .timeout_ms = DEPLOY_TIMEOUT_MS};
-	sw_automsg Pb__StackApplyReply *reply = NULL;
 
-	if (call(client, METHOD_KeptDeploy, &request, &ops, &reply, err) != 0)
+	if (call_for_reply(client, METHOD_KeptDeploy, &request, ret, err) != 0)
 		return err->code;
-	if (reply == NULL)
-		return sw_fail(err, SW_EINTERNAL, "the leader has sent no reply to the deploy");
-	for (size_t i = 0; i < reply->n_warnings; i++)
-		reporter_warn(out, "%s", reply->warnings[i]);
-	*ret = take_ptr(&reply);
+	for (size_t i = 0; i < (*ret)->n_warnings; i++)
+		reporter_warn(out, "%s", (*ret)->warnings[i]);
 	return 0;
 }

@@ -1,7 +1,7 @@
 /**
  * Brings a project's release back from a target that keeps the cluster
  * (docs/protocols/kept-cluster.md). Only full operators may do this. It also works while the cluster
- * is paused. In both functions, `target` is a name, or NULL if only one target keeps the cluster.
+ * is paused. `target` is a name, or NULL if only one target keeps the cluster.
  */
 #pragma once
 
@@ -19,6 +19,18 @@
 int kept_release_fetch(struct client *client, const struct reporter *out, const char *target,
 		       const char *stack, const char *release, char ***ret_lacks,
 		       struct sw_error *err) SW_MUST_CHECK;
+
+/**
+ * Loads what a rollback to that generation of the stack uses, where 0 means the previous one. Returns
+ * whether a target has been read, and warns of whatever has gone wrong.
+ */
+bool kept_release_fetch_for_rollback(struct client *client, const struct reporter *out,
+				     const char *stack, uint64_t generation);
+
+/** Prints the plan and the risks of kept_release_deploy. Fails if that deploy would be refused. */
+int kept_release_print_plan(struct client *client, const struct reporter *out, const char *target,
+			    const char *stack, const char *release,
+			    struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Deploys a release that has been fetched, and removes the services that were added since. The stack

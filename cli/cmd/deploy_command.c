@@ -1,4 +1,6 @@
 #include "cli/cmd/deploy_command.h"
+#include "cli/backup/kept_release.h"
+#include "proto/deploy/missing_parts.h"
 
 #include "base/mem.h"
 #include "base/str.h"
@@ -257,6 +259,35 @@ int deploy_command_apply(struct deploy_command *c, struct sw_error *err)
 	return wait_for_disks(waiting, d->project->spec, d->reply->changed, err);
 }
 
+static bool awaits_kept_files(const struct deploy *d)
+{
+	for (size_t i = 0; !d->intent->is_dry_run && d->reply->changed && i < d->reply->n_notes;
+	     i++)
+		if (sw_streq(d->reply->notes[i], PHRASE_FILES_ARE_KEPT))
+			return true;
+	return false;
+}
+
+/* A restored cluster has only the images and sent files of the generation that was current. */
+static int roll_back_with_kept_parts(struct deploy *d, const char *ref, uint64_t generation,
+				     struct sw_error *err)
+{
+	int rc = deploy_roll_back(d, ref, generation, err);
+
+	if (rc == 0 && awaits_kept_files(d))
+		(void)kept_release_fetch_for_rollback(d->client, d->out, ref, d->reply->generation);
+	if (rc != SW_EPRECOND || strstr(err->msg, PHRASE_IMAGE_IS_MISSING) == NULL)
+		return rc;
+	if (d->intent->is_dry_run) {
+		reporter_warn(d->out, "if a backup target keeps the cluster, the rollback itself "
+				      "first looks for the image there");
+		return rc;
+	}
+	if (!kept_release_fetch_for_rollback(d->client, d->out, ref, generation))
+		return rc;
+	return deploy_roll_back(d, ref, generation, err);
+}
+
 int deploy_command_roll_back(struct deploy_command *c, const char *ref, uint64_t generation,
 			     struct sw_error *err)
 {
@@ -267,7 +298,7 @@ int deploy_command_roll_back(struct deploy_command *c, const char *ref, uint64_t
 		return err->code;
 	if (!c->intent.is_dry_run)
 		cli_name_context(c->cli, "Rolling back", ref);
-	if (deploy_roll_back(d, ref, generation, err) != 0)
+	if (roll_back_with_kept_parts(d, ref, generation, err) != 0)
 		return err->code;
 	note_routes(c);
 	if (c->intent.is_dry_run)

@@ -50,6 +50,9 @@ static int call_leader(struct review *r, bool is_dry_run, Pb__StackApplyReply **
 	Pb__StackApplyRequest *deploy = as_deploy(r);
 	enum cli_method method = deploy != NULL ? METHOD_StackApply : METHOD_StackRollback;
 
+	msg_free((ProtobufCMessage *)take_ptr(reply));
+	if (r->plan != NULL)
+		return r->plan(r, reply, err);
 	if (deploy != NULL) {
 		deploy->dry_run = is_dry_run;
 		deploy->risk_terms = r->terms;
@@ -58,7 +61,6 @@ static int call_leader(struct review *r, bool is_dry_run, Pb__StackApplyReply **
 		((Pb__StackRollbackRequest *)r->request)->dry_run = is_dry_run;
 		((Pb__StackRollbackRequest *)r->request)->risk_terms = r->terms;
 	}
-	msg_free((ProtobufCMessage *)take_ptr(reply));
 	if (client_call(r->client, method, r->request, reply, err) != 0)
 		return err->code;
 	legacy_complete_reply(*reply, is_dry_run);

@@ -28,6 +28,8 @@ struct review {
 	bool leader_is_known; /* any manager that may lead holds a call with risks */
 	Pb__RiskTerms
 		*terms; /* owned; may be NULL, or have `carries`, `files` and `former_stacks` */
+	/* For any other request, makes its dry run with `terms`. Only review_plan may then be used. */
+	int (*plan)(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err);
 
 	unsigned n_fact_rounds;
 	bool is_settled; /* on a dry run */

@@ -24,6 +24,8 @@ static int read_facts(struct deploy *d, const char *ref, struct sw_error *err)
 {
 	struct facts *facts = &d->facts;
 
+	if (facts->stack != NULL) /* the rollback is being tried again */
+		return 0;
 	facts->stack_name = ref;
 	if (!checks_routes(d) && d->intent->carries == NULL)
 		return 0;

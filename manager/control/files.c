@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/releases.h"
 #include "manager/control/secret_variables.h"
 #include "manager/store/object_uses.h"
 #include "proto/compose_rules.h"
@@ -162,8 +163,10 @@ static int build_update_tx(struct control *c, struct store_tx *tx, Pb__Kind kind
 		Pb__IdReply *id_reply = (Pb__IdReply *)reply;
 
 		if (ctl_put_secret_or_config(c, tx, kind, &new_spec->base, old->stack_id, &id) ==
-		    CTL_PUT_REPLACED)
+		    CTL_PUT_REPLACED) {
 			ctl_update_dependent_services(c, tx);
+			release_rename(tx, old->stack_id);
+		}
 		id_reply->id = id;
 		secret_variables_add_warnings(c, tx, &id_reply->warnings, &id_reply->n_warnings);
 	}

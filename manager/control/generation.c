@@ -163,12 +163,10 @@ static const Pb__StackGeneration *find_generation(const struct store *s, const P
 	return best;
 }
 
-int ctl_load_generation(const struct store *store, const Pb__Stack *stack, uint64_t generation,
-			Pb__StackSpec **ret, const Pb__StackGeneration **ret_stored,
-			struct sw_error *err)
+int ctl_find_generation(const struct store *store, const Pb__Stack *stack, uint64_t generation,
+			const Pb__StackGeneration **ret, struct sw_error *err)
 {
-	const Pb__StackGeneration *g = find_generation(store, stack, generation);
-	Pb__StackSpec *spec;
+	const Pb__StackGeneration *g = *ret = find_generation(store, stack, generation);
 
 	if (g == NULL && generation == 0 && stack->generation > 1)
 		return sw_fail(err, SW_EPRECOND,
@@ -184,7 +182,19 @@ int ctl_load_generation(const struct store *store, const Pb__Stack *stack, uint6
 			       "stack %s has no generation %" PRIu64 ": the current one is %" PRIu64
 			       ", and only the last %d are kept",
 			       stack->name, generation, stack->generation, GENERATIONS_KEPT);
-	spec = msg_clone_of(Pb__StackSpec, g->spec);
+	return 0;
+}
+
+int ctl_load_generation(const struct store *store, const Pb__Stack *stack, uint64_t generation,
+			Pb__StackSpec **ret, const Pb__StackGeneration **ret_stored,
+			struct sw_error *err)
+{
+	const Pb__StackGeneration *g;
+
+	if (ctl_find_generation(store, stack, generation, &g, err) != 0)
+		return err->code;
+	Pb__StackSpec *spec = msg_clone_of(Pb__StackSpec, g->spec);
+
 	for (size_t i = 0; i < spec->n_secrets && i < g->n_secret_ids; i++)
 		restore_data(store, PB__KIND__KIND_SECRET, g->secret_ids[i],
 			     &spec->secrets[i]->data);

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "manager/control/image_spares.h"
+#include "proto/deploy/missing_parts.h"
 #include "proto/image_name.h"
 #include "proto/image_owner.h"
 #include "proto/local.pb-c.h"
@@ -82,12 +83,13 @@ int ctl_check_built_images(const struct store *s, const Pb__StackSpec *spec,
 		/* Without a slash, the name is in no repository that a user could push to. */
 		if (strchr(name, '/') == NULL)
 			return sw_fail(err, SW_EPRECOND,
-				       "no node that is up has the image that was built for %s: "
+				       PHRASE_IMAGE_IS_MISSING
+				       " %s: "
 				       "bring its node back, or deploy those sources again",
 				       service->name);
 		msg_add(&reply->warnings, &reply->n_warnings,
-			sw_asprintf("no node that is up has the image that was built for %s; its "
-				    "tasks start only if it was pushed",
+			sw_asprintf(PHRASE_IMAGE_IS_MISSING " %s; its "
+							    "tasks start only if it was pushed",
 				    service->name));
 	}
 	return 0;

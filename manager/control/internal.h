@@ -398,6 +398,9 @@ static inline bool ctl_caller_has_seen_spec(uint64_t read_version, uint64_t spec
 void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
 			 uint64_t generation, const Pb__StackSpec *spec, const char *commit,
 			 const Pb__CarryList *left_behind);
+/** Finds the generation that ctl_load_generation would load. */
+int ctl_find_generation(const struct store *store, const Pb__Stack *s, uint64_t generation,
+			const Pb__StackGeneration **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Loads the spec of a saved generation, including the data of its secrets and configs. If
  * `generation` is 0, loads the newest one that precedes the current generation and did not fail.
@@ -469,6 +472,7 @@ bool ctl_same_containers(const Pb__TaskSpec *a, const Pb__TaskSpec *b);
 typedef int ctl_build_tx_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err);
 ctl_build_tx_fn ctl_tx_for_stack_apply;
+ctl_build_tx_fn ctl_tx_for_kept_release; /* takes a request from release_make_request */
 ctl_build_tx_fn ctl_tx_for_stack_rollback;
 ctl_build_tx_fn ctl_tx_for_stack_remove;
 ctl_build_tx_fn ctl_tx_for_service_create;

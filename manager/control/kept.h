@@ -33,3 +33,6 @@ const Pb__ProjectPoint *kept_point_of_group(const Pb__VolumeGroup *g, const char
 int kept_check_target_change(const struct store *s, bool is_local,
 			     const Pb__BackupTargetSetRequest *r,
 			     struct sw_error *err) SW_MUST_CHECK;
+/** Tells the client of a rollback to `g` if only a target may have that generation's sent files. */
+void kept_note_rollback(const struct store *s, const Pb__StackGeneration *g,
+			Pb__StackApplyReply *reply);

@@ -205,7 +205,7 @@ static void note_backup(struct keeper *k, const Pb__VolumeGroup *g)
 	sw_autofree char *current = release_name_of(stack);
 	bool is_current = sw_streq(current, point->release);
 	Pb__KeptRelease *release =
-		release_make(s, stack, is_current ? stack->generation : point->generation);
+		release_make(s, stack, is_current ? RELEASE_CURRENT : point->generation);
 
 	if (release != NULL)
 		sw_strmap_set(&k->earlier, point->release, release);

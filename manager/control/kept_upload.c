@@ -119,7 +119,7 @@ static void add_current_releases(struct collector *c, const struct store *s)
 
 		if (*name == 0 || stack->removing)
 			continue;
-		Pb__KeptRelease *release = release_make(s, stack, stack->generation);
+		Pb__KeptRelease *release = release_make(s, stack, RELEASE_CURRENT);
 
 		add_release(c, name, release);
 		release_free(release);

@@ -10,11 +10,15 @@
 
 /** Sets Stack.digest. `spec` is that of the current generation, with its secrets and configs. */
 void release_set_name(struct store_tx *tx, uint64_t stack_id, const Pb__StackSpec *spec);
-/** Names the stacks that were last deployed before releases had names. */
+/** Gives the stack's release another name if `tx` has updated one of its secrets or configs. */
+void release_rename(struct store_tx *tx, uint64_t stack_id);
+/** Makes up for earlier leaders, which gave no names, or kept them after such an update. */
 void release_name_older_stacks(struct store_tx *tx);
 /** Returns "" if the stack's release has no name. The caller frees the result. */
 char *release_name_of(const Pb__Stack *stack);
 
+/** As a generation, this means the current one with the secrets and configs as they are now. */
+#define RELEASE_CURRENT UINT64_MAX
 /** Returns NULL if the stack no longer has that generation. Free the result with release_free. */
 Pb__KeptRelease *release_make(const struct store *s, const Pb__Stack *stack, uint64_t generation);
 /** Wipes the secrets too. `release` is a Pb__KeptRelease, or NULL. */

@@ -11,6 +11,9 @@
 #include "manager/control/compose_checks.h"
 #include "manager/control/compose_labels.h"
 #include "manager/control/image_tags.h"
+#include "manager/control/kept.h"
+#include "manager/control/lasting_retention.h"
+#include "manager/control/old_clients.h"
 #include "manager/control/overtaking.h"
 #include "manager/control/plan.h"
 #include "manager/control/project_record.h"
@@ -300,11 +303,21 @@ static bool is_commit_or_empty(const char *text)
 			      (text[n_digits] == 0 || sw_streq(text + n_digits, "-dirty")));
 }
 
-int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			   ProtobufCMessage *reply, struct sw_error *err)
+static void keep_retention(const struct store *store, Pb__StackSpec *earlier,
+			   Pb__StackApplyReply *reply)
 {
-	const Pb__StackApplyRequest *r = (const Pb__StackApplyRequest *)m;
+	const struct store_object *present =
+		store_find_by_name(store, PB__KIND__KIND_STACK, earlier->name);
 
+	if (retention_carry_back(earlier, (const Pb__Stack *)present))
+		msg_add_str(&reply->notes, &reply->n_notes,
+			    "The larger of each \"keep\" stays in force, so that no later backup "
+			    "is removed");
+}
+
+static int deploy(struct control *c, struct store_tx *tx, const Pb__StackApplyRequest *r,
+		  bool is_release, Pb__StackApplyReply *reply, struct sw_error *err)
+{
 	if (r->spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no stack spec");
 	if (!is_commit_or_empty(r->commit))
@@ -317,11 +330,30 @@ int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const Protobu
 	Pb__StackApplyRequest request = *r;
 
 	request.spec = msg_clone_of(Pb__StackSpec, r->spec);
-	int rc = apply_or_plan(c, tx, &request, /* target */ NULL, (Pb__StackApplyReply *)reply,
-			       err);
+	int rc = 0;
 
+	if (is_release)
+		keep_retention(c->env.store, request.spec, reply);
+	else
+		rc = old_client_complete_deploy(c->env.store, &request, err);
+	if (rc == 0)
+		rc = apply_or_plan(c, tx, &request, /* target */ NULL, reply, err);
 	free_spec_with_secrets(request.spec);
 	return rc;
+}
+
+int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			   ProtobufCMessage *reply, struct sw_error *err)
+{
+	return deploy(c, tx, (const Pb__StackApplyRequest *)m, /* is_release */ false,
+		      (Pb__StackApplyReply *)reply, err);
+}
+
+int ctl_tx_for_kept_release(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			    ProtobufCMessage *reply, struct sw_error *err)
+{
+	return deploy(c, tx, (const Pb__StackApplyRequest *)m, /* is_release */ true,
+		      (Pb__StackApplyReply *)reply, err);
 }
 
 /*
@@ -347,6 +379,8 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 	msg_add(&result->notes, &result->n_notes,
 		sw_asprintf("Returning to generation %llu",
 			    (unsigned long long)target->generation));
+	keep_retention(c->env.store, spec, result);
+	kept_note_rollback(c->env.store, target, result);
 	rc = apply_or_plan(c, tx,
 			   &(Pb__StackApplyRequest){.spec = spec,
 						    .commit = target->commit,

@@ -333,12 +333,17 @@ static void backups_survive_a_detour_and_a_rollback(void **state)
 	(void)state;
 	expect_success(w, deploy_as(w, FULL, few));
 	expect_success(w, deploy_as(w, FULL, many));
-	expect_refusal(w, call_as(w, CI, "StackRollback", "ref: shop generation: 2"),
-		       "keep last >= 30");
+	MUST(w, CI, "StackRollback", "ref: shop generation: 2");
+	const Pb__Stack *stack =
+		(const Pb__Stack *)store_find_by_name(w->store, PB__KIND__KIND_STACK, "shop");
+
+	assert_int_equal(stack->volume_policies[0]->backup->keep_last, 30);
 	expect_success(w, deploy_web(w, CI, "", ""));
 	expect_refusal(w, attempt(w, BY_UPDATE, WITH_D), "backups to vault");
 	expect_success(w, deploy_as(w, CI, many));
 	MUST(w, FULL, "StackRollback", "ref: shop generation: 2");
+	expect_refusal(w, deploy_as(w, CI, few), "keep last >= 30");
+	expect_success(w, deploy_as(w, FULL, few));
 	expect_success(w, deploy_as(w, CI, few));
 	world_free(w);
 }

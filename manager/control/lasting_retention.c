@@ -1,0 +1,149 @@
+#include "manager/control/lasting_retention.h"
+
+#include "base/cron.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "base/strmap.h"
+#include "proto/msg.h"
+
+#include <sys/param.h>
+
+/* A policy without any number keeps these, and all backups of the last day (BackupPolicy). */
+enum { USUAL_KEEP_DAILY = 7, USUAL_KEEP_WEEKLY = 4, USUAL_KEEP_MONTHLY = 6 };
+
+/* ---- two policies ---- */
+
+static bool is_usual(const Pb__BackupPolicy *p)
+{
+	return (p->keep_last | p->keep_hourly | p->keep_daily | p->keep_weekly | p->keep_monthly |
+		p->keep_yearly) == 0;
+}
+
+/* Every policy keeps the last backup, which is also that of the latest hour and year. */
+static bool is_within_usual(const Pb__BackupPolicy *p)
+{
+	return MAX(p->keep_last, MAX(p->keep_hourly, p->keep_yearly)) <= 1 &&
+	       p->keep_daily <= USUAL_KEEP_DAILY && p->keep_weekly <= USUAL_KEEP_WEEKLY &&
+	       p->keep_monthly <= USUAL_KEEP_MONTHLY;
+}
+
+static uint32_t count_runs_in_a_day(const Pb__BackupPolicy *p)
+{
+	struct sw_cron cron;
+
+	if (sw_cron_parse(p->cron, &cron, &(struct sw_error){0}) != 0)
+		return 1;
+	return (uint32_t)(__builtin_popcountll(cron.second) * __builtin_popcountll(cron.minute) *
+			  __builtin_popcount(cron.hour));
+}
+
+/* No number says "all of the last day", which ends with the last run but one. A count comes closest. */
+static Pb__BackupPolicy spell_out(const Pb__BackupPolicy *p)
+{
+	Pb__BackupPolicy numbers = *p;
+
+	if (is_usual(p)) {
+		numbers.keep_last = count_runs_in_a_day(p) + 1;
+		numbers.keep_daily = USUAL_KEEP_DAILY;
+		numbers.keep_weekly = USUAL_KEEP_WEEKLY;
+		numbers.keep_monthly = USUAL_KEEP_MONTHLY;
+	}
+	return numbers;
+}
+
+static void raise_to(Pb__BackupPolicy *p, const Pb__BackupPolicy *other)
+{
+	const Pb__BackupPolicy a = spell_out(p), b = spell_out(other);
+
+	if ((is_usual(p) || is_usual(other)) && is_within_usual(p) && is_within_usual(other)) {
+		p->keep_last = p->keep_hourly = p->keep_daily = 0;
+		p->keep_weekly = p->keep_monthly = p->keep_yearly = 0;
+		return;
+	}
+	p->keep_last = MAX(a.keep_last, b.keep_last);
+	p->keep_hourly = MAX(a.keep_hourly, b.keep_hourly);
+	p->keep_daily = MAX(a.keep_daily, b.keep_daily);
+	p->keep_weekly = MAX(a.keep_weekly, b.keep_weekly);
+	p->keep_monthly = MAX(a.keep_monthly, b.keep_monthly);
+	p->keep_yearly = MAX(a.keep_yearly, b.keep_yearly);
+}
+
+/* ---- a stack's policies ---- */
+
+/* Maps each source to its x-backup, and "" to the project's x-swarm-backup. It borrows the policies. */
+static struct sw_strmap index_backups(Pb__VolumePolicy *const *policies, size_t n)
+{
+	struct sw_strmap backups = {0};
+
+	for (size_t i = 0; i < n; i++)
+		if (policies[i]->backup != NULL)
+			sw_strmap_set(&backups, policies[i]->source, policies[i]->backup);
+	return backups;
+}
+
+static const Pb__BackupPolicy *backup_of(const struct sw_strmap *backups, const char *source)
+{
+	return sw_strmap_get(backups, source) ?: sw_strmap_get(backups, "");
+}
+
+/* Volumes that stay together must have equal x-backup keys, so equal ones are raised together. */
+static char *key_of(const Pb__BackupPolicy *p, bool is_projects)
+{
+	sw_autofree uint8_t *packed = NULL;
+	size_t n = msg_pack(&p->base, &packed);
+
+	return is_projects ? sw_strdup("project") : sw_hex(packed, n, sw_alloc(2 * n + 1));
+}
+
+struct raising {
+	struct sw_strmap earlier, present; /* from index_backups */
+	struct sw_strmap raised;           /* key_of an earlier policy -> what it becomes; owned */
+};
+
+static void raise_for(struct raising *r, const char *source)
+{
+	const Pb__BackupPolicy *earlier = backup_of(&r->earlier, source);
+	const Pb__BackupPolicy *present = backup_of(&r->present, source);
+
+	if (earlier == NULL || present == NULL)
+		return;
+	sw_autofree char *key = key_of(earlier, earlier == sw_strmap_get(&r->earlier, ""));
+
+	if (!sw_strmap_has(&r->raised, key))
+		sw_strmap_set(&r->raised, key, msg_clone(&earlier->base));
+	raise_to(sw_strmap_get(&r->raised, key), present);
+}
+
+static void free_policy(void *policy)
+{
+	msg_free(policy);
+}
+
+bool retention_carry_back(Pb__StackSpec *earlier, const Pb__Stack *present)
+{
+	if (present == NULL)
+		return false;
+	struct raising r = {index_backups(earlier->volume_policies, earlier->n_volume_policies),
+			    index_backups(present->volume_policies, present->n_volume_policies)};
+	bool has_changed = false;
+
+	for (size_t i = 0; i < r.earlier.n_entries; i++)
+		raise_for(&r, r.earlier.entries[i].key);
+	for (size_t i = 0; i < r.present.n_entries; i++)
+		raise_for(&r, r.present.entries[i].key);
+	for (size_t i = 0; i < earlier->n_volume_policies; i++) {
+		Pb__VolumePolicy *p = earlier->volume_policies[i];
+		sw_autofree char *key = p->backup != NULL ? key_of(p->backup, p->is_default) : NULL;
+		const Pb__BackupPolicy *raised = key != NULL ? sw_strmap_get(&r.raised, key) : NULL;
+
+		if (raised == NULL || msg_equal(&raised->base, &p->backup->base))
+			continue;
+		msg_free(&p->backup->base);
+		p->backup = msg_clone_of(Pb__BackupPolicy, raised);
+		has_changed = true;
+	}
+	sw_strmap_fini(&r.earlier, NULL);
+	sw_strmap_fini(&r.present, NULL);
+	sw_strmap_fini(&r.raised, free_policy);
+	return has_changed;
+}

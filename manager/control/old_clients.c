@@ -1,0 +1,63 @@
+#include "manager/control/old_clients.h"
+
+#include "manager/store/features.h"
+#include "proto/msg.h"
+#include "proto/secret_env.h"
+
+static bool has_secret_variables(const Pb__ServiceSpec *spec)
+{
+	return spec->task != NULL && spec->task->container != NULL &&
+	       secret_env_is_used(spec->task->container);
+}
+
+static int check_service(const struct store *s, const Pb__Stack *stack, const Pb__ServiceSpec *spec,
+			 struct sw_error *err)
+{
+	const Pb__Service *deployed =
+		(const Pb__Service *)store_find_by_name(s, PB__KIND__KIND_SERVICE, spec->name);
+
+	if (deployed == NULL || deployed->removing || deployed->stack_id != stack->id)
+		return 0;
+	if (!has_secret_variables(deployed->spec) || has_secret_variables(spec))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "nothing was changed: service %s has secret variables, and this client "
+		       "would remove them, because it does not know x-secret-env. Deploy with "
+		       "swarmctl 0.5 or later",
+		       spec->name);
+}
+
+static const Pb__VolumePolicy *find_default_policy(Pb__VolumePolicy *const *policies, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (policies[i]->is_default)
+			return policies[i];
+	return NULL;
+}
+
+static void keep_project_backups(const Pb__Stack *stack, Pb__StackSpec *spec)
+{
+	const Pb__VolumePolicy *policy =
+		find_default_policy(stack->volume_policies, stack->n_volume_policies);
+
+	if (policy != NULL &&
+	    find_default_policy(spec->volume_policies, spec->n_volume_policies) == NULL)
+		msg_add(&spec->volume_policies, &spec->n_volume_policies, msg_clone(&policy->base));
+}
+
+int old_client_complete_deploy(const struct store *s, Pb__StackApplyRequest *r,
+			       struct sw_error *err)
+{
+	const Pb__Stack *stack =
+		(const Pb__Stack *)store_find_by_name(s, PB__KIND__KIND_STACK, r->spec->name);
+	bool is_from_old_client = r->intent == NULL && r->risk_terms == NULL &&
+				  store_has_feature(s, FEATURE_DEPLOY_INTENTS);
+
+	if (!is_from_old_client || stack == NULL)
+		return 0;
+	for (size_t i = 0; i < r->spec->n_services; i++)
+		if (check_service(s, stack, r->spec->services[i], err) != 0)
+			return err->code;
+	keep_project_backups(stack, r->spec);
+	return 0;
+}
