@@ -277,7 +277,8 @@ static int fetch_release(const struct restoring *r, struct sw_error *err)
 		fprintf(r->out->out,
 			"It would also deploy that backup's release, generation %llu.\n",
 			(unsigned long long)s->point->generation);
-		return 0;
+		return kept_release_print_plan(r->client, r->out, s->target, r->stack,
+					       s->point->release, err);
 	}
 	if (kept_release_fetch(r->client, r->out, s->target, r->stack, s->point->release, &lacks,
 			       err) != 0)
@@ -289,6 +290,9 @@ static int fetch_release(const struct restoring *r, struct sw_error *err)
 			err, SW_EPRECOND,
 			"nothing was restored, because the release is not complete. To restore "
 			"all the same, add --yes");
+	if (kept_release_print_plan(r->client, r->out, s->target, r->stack, s->point->release,
+				    err) != 0)
+		return sw_wrap(err, "nothing was restored");
 	return 0;
 }
 
