@@ -62,6 +62,8 @@ foreach(source ${unit_tests})
 endforeach()
 sw_test(unit.lives unit /usr/bin/python3 -B -m lives.test_lives)
 set_tests_properties(unit.lives PROPERTIES ENVIRONMENT PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/compare)
+sw_test(unit.obedient_rules unit /usr/bin/python3 -B -m obedient.test_rules)
+set_tests_properties(unit.obedient_rules PROPERTIES ENVIRONMENT PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/combinations)
 sw_test(unit.counts_judge unit /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/counts/test_judge.py)
 # These two tests use the same port, so they must not run at the same time.
 set_tests_properties(unit.test_commands unit.test_join PROPERTIES RESOURCE_LOCK manager_port)

@@ -19,9 +19,9 @@ class Failure(Exception):
     """The product has broken a promise, or did not do something in time."""
 
 
-def polls(describe):
+def polls(describe, pause=0.05):
     """Yields the seconds since the first poll, at growing intervals. At the deadline, raises Failure(describe())."""
-    start, pause = time.monotonic(), 0.05
+    start = time.monotonic()
     while not interrupted.is_set():
         elapsed = time.monotonic() - start
         if elapsed > TIME_LIMIT_S * max(1, os.getloadavg()[0] / os.cpu_count()):

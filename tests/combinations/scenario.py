@@ -93,6 +93,9 @@ class Scenario:
 
     # ---- the run ----
 
+    def summary(self):
+        return f"{len(self.shop.places[0].times)} writes"
+
     def run(self, n_steps):
         self.lab.run("up", "--nodes", 1 + len(WORKERS), "--managers", 1)
         self.take_step("set-up")

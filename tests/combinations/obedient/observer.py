@@ -1,0 +1,109 @@
+"""Looks at the site after each command, and hands what it sees to the rules."""
+import json
+import time
+from collections.abc import Iterable
+
+from lab import polls
+
+from .facts import Files, Finding, Mount, Snapshot
+from .programs import find_running, list_files, read_disks
+from .project import Project
+from .retention import NO_POLICY, Policies, Policy, judge_first_backups, judge_removals, never_lower
+from .site import Site
+from .writes import Writes, list_refused
+
+
+class Observer:
+    def __init__(self, site: Site, steps: list[str]) -> None:
+        self.site, self.steps = site, steps
+        self.findings: list[tuple[int, Finding]] = []  # each with the number of its step
+        self.writes = Writes()
+        self.releases: list[Project] = []  # each version of the file that the user has had
+        self.deployed: dict[str, Project] = {}  # by service
+        self.owners: dict[str, str] = {}  # the project that last mounted each piece of data
+        self.in_force = [Policies()]  # since the last look at the repository
+        self.snapshots: list[Snapshot] = []
+        self.last_due_time = 0.0  # when a schedule was last due, by the host's clock
+
+    def report(self, findings: Iterable[Finding]) -> None:
+        for finding in findings:
+            self.findings.append((len(self.steps) - 1, finding))
+            self.site.lab.log(f"!! rule {finding.rule}: {finding.text}")
+
+    # ---- what is deployed ----
+
+    def mounts(self) -> dict[str, Mount]:
+        return {name: mount for service, file in self.deployed.items() for name, mount in file.mounts(service).items()}
+
+    def deployed_name(self) -> str | None:
+        return next((file.name for file in self.deployed.values()), None)
+
+    def refused(self) -> dict[str, str]:
+        return list_refused(self.mounts(), read_disks(self.site.lab))
+
+    def read_services(self, sent: Project | None, goes_back: bool) -> None:
+        """sent is the file that the command has read, if it has read one."""
+        ids = self.site.query("service", "ls", "-q").split()
+        specs = [service["Spec"] for service in json.loads(self.site.query("service", "inspect", *ids) or "[]")] if ids else []
+        deployed = {spec["Name"].split("_")[1]: self.releases[int(spec["Labels"]["release"])] for spec in specs
+                    if "release" in spec["Labels"] and spec["Name"].split("_")[1] in ("db", "app", "web")}
+        has_changed, self.deployed = deployed != self.deployed, deployed
+        if deployed and (has_changed or sent):
+            self.update_policies({*deployed.values(), *filter(None, [sent])}, goes_back)
+
+    def update_policies(self, files: set[Project], goes_back: bool) -> None:
+        before, project = self.in_force[-1], self.deployed_name()
+
+        def settle(policy: Policy, earlier: Policy | None) -> Policy:
+            return never_lower(policy, earlier or NO_POLICY) if goes_back else policy
+
+        of_data = {name: policy for name, policy in before.of_data.items() if self.owners[name] != project}
+        for name, mount in self.mounts().items():
+            self.owners[name] = project
+            of_data[name] = settle(frozenset(file.keep_at(mount.place) for file in files), before.of_data.get(name))
+        own = settle(frozenset(file.keep for file in files), before.of_projects.get(project))
+        self.in_force.append(Policies(of_data, before.of_projects | {project: own}))
+
+    # ---- the programs ----
+
+    def wait_for_programs(self, patience_s: float) -> dict[str, Files]:
+        """Returns what each running program sees, once all run that can."""
+        for elapsed in polls(lambda: "the programs"):
+            running, refused = find_running(self.site.lab), self.refused()
+            if elapsed > patience_s or all(name in running or f"/{name}" in refused for name in self.deployed):
+                break
+        return {mount.place: list_files(running[service] / mount.place[1:]) for service, file in self.deployed.items()
+                if service in running for mount in file.mounts(service).values() if mount.place not in refused}
+
+    def write(self, service: str, place: str, written: Iterable[str]) -> None:
+        """Writes through the program's own mounts, if it runs."""
+        root = find_running(self.site.lab).get(service)
+        for row in written if root else []:
+            try:
+                (root / place[1:] / row).write_text(f"{row}\n")
+            except OSError:
+                return
+            self.writes.acknowledge(place, [row])
+            self.site.lab.log(f"{service} has written {row} to {place}")
+
+    # ---- copies ----
+
+    def backed_up(self) -> list[Files]:
+        return [member.files for snapshot in self.snapshots for member in snapshot.members.values()]
+
+    def check_copies(self) -> None:
+        before, after = self.snapshots, self.site.repository.snapshots()
+        for snapshot in sorted({*before} ^ {*after}, key=lambda snapshot: snapshot.rank):
+            self.site.lab.log(f"the repository has {'gained' if snapshot in after else 'lost'} {snapshot}")
+        removals = list(judge_removals(before, after, self.in_force, self.site.now()))
+        self.report(removals)
+        if time.monotonic() > self.last_due_time + 30:
+            self.report(judge_first_backups(before, after))
+        expired = [] if removals else [m.files for s in before if s not in after for m in s.members.values()]
+        self.snapshots, self.in_force = after, self.in_force[-1:]
+        for elapsed in polls(lambda: "the disks"):  # a node may be renaming data
+            copies = [*read_disks(self.site.lab).values(), *self.backed_up()]
+            if elapsed > 3 or not self.writes.find_lost(copies + expired):
+                break
+        self.report(self.writes.judge_copies(copies + expired))
+        self.writes.excuse_all_but(copies)

@@ -1,0 +1,255 @@
+"""
+One seed's past. Each method step_KIND is a kind of step. A finding does not end the past, because the rules judge each
+command by the state that it found.
+"""
+import random
+import time
+from dataclasses import replace
+
+from lab import Failure, Lab, polls
+
+from . import printed
+from .facts import DAY_S, Keep, rows
+from .observer import Observer
+from .programs import read_disks
+from .project import APP_VERSIONS, DB_VERSIONS, SERVICES, Project, Volume
+from .site import Site
+from .user import User
+
+RULES = (1, 2, 3, 4, 6, 7)
+KINDS = {
+    "days": 5, "minutes": 1, "week": 1, "backup": 4, "policy": 4, "rename-volume": 2, "rename-project": 2, "mistake": 2,
+    "undo": 0, "upgrade": 1.5, "migration": 1, "add-volume": 1, "run": 0.5, "down": 0.5, "up": 0.5, "rollback": 1,
+    "restore": 4, "loss": 0.5,
+}
+# The ways to deploy an edit, with their weights.
+WAYS = {("up",): 8, ("carry",): 2, ("down", "up"): 1, ("part", "up"): 1, ("part",): 1, ("run", "up"): 1,
+        ("down", "run", "up"): 2}
+KEEPS = [Keep(last=1), Keep(last=2), Keep(daily=2), Keep(last=1, daily=3), Keep(last=30)]
+
+
+class Past:
+    def __init__(self, lab: Lab, seed: int, kinds: list[str], rules: list[int]) -> None:
+        self.lab, self.seed, self.kinds, self.rules = lab, seed, kinds, rules
+        self.steps: list[str] = []
+        self.random = random.Random(seed)
+        self.site = Site(lab, has_terminal=seed % 2 == 1)
+        self.observer = Observer(self.site, self.steps)
+        self.user = User(self.site, self.observer, Project(
+            "shop", self.random.choice(KEEPS + [Keep(last=30)] * 2 + [None]),
+            Volume("data", self.random.random() < 0.5, self.draw_own_keep(0.2)),
+            Volume("thumbs", False, self.draw_own_keep(0.25)), has_folder=self.random.random() < 0.7))
+        self.last_good: Project | None = None  # the file before a mistake that has not been undone
+
+    def summary(self) -> str:
+        return f"{self.observer.writes.n_made} writes"
+
+    def run(self, n_steps: int) -> None:
+        self.site.start()
+        self.take_step("up")
+        for _ in range(n_steps - 1):
+            self.take_step(self.draw_kind())
+        self.take_step(self.random.choice([kind for kind in ("loss", "restore") if kind in self.kinds] or ["up"]))
+        lines = [f"rule {finding.rule}, step {step}: {finding.text}" for step, finding in dict.fromkeys(self.observer.findings)
+                 if finding.rule in self.rules]
+        if lines:
+            raise Failure("\n    ".join([f"{'at' if self.site.has_terminal else 'without'} a terminal", *lines]))
+
+    def draw_kind(self) -> str:
+        weights = dict(KINDS)
+        if not self.observer.deployed:
+            weights = {"up": 4, "restore": 2, "days": 0.5, "loss": 0.5}
+        elif self.last_good or self.observer.refused():
+            weights["undo"] = 50
+        if not self.observer.snapshots:
+            weights |= {"restore": 0, "loss": 0}
+        kinds = [kind for kind in weights if kind in self.kinds]
+        return self.random.choices(kinds, [weights[kind] for kind in kinds])[0] if kinds else "up"
+
+    def take_step(self, kind: str) -> None:
+        self.random = self.user.random = random.Random(f"{self.seed}.{len(self.steps)}")
+        self.steps.append(kind)
+        self.lab.log(f"== step {len(self.steps) - 1}: {kind}")
+        getattr(self, "step_" + kind.replace("-", "_"))()
+        # Nobody looks at the status after every command, and least of all after a mistake that has gone unnoticed.
+        if not self.last_good and self.random.random() < 0.7:
+            self.user.follow_status()
+        self.write()
+
+    def write(self) -> None:
+        for service, file in self.observer.deployed.items():
+            for mount in file.mounts(service).values():
+                if self.random.random() < (0.5 if service == "web" else 0.85):
+                    self.observer.write(service, mount.place, [self.observer.writes.new_row()])
+
+    # ---- deploys ----
+
+    def edit(self, **changes: object) -> None:
+        self.user.file = replace(self.user.file, **changes)
+        self.user.note(", ".join(f"{key} = {value}" for key, value in changes.items()))
+
+    def deploy(self, service: str) -> None:
+        for way in self.random.choices(list(WAYS), list(WAYS.values()))[0]:
+            if way == "run":
+                self.run_one_off(service)
+            elif way == "down":
+                self.step_down()
+            else:
+                self.user.run("up", "-d", *{"up": [], "carry": ["--carry-data"], "part": [service]}[way])
+
+    def run_one_off(self, service: str) -> None:
+        row = self.observer.writes.new_row()
+        if service != "web" and self.user.run("compose", "run", "--rm", "-T", service, row).status == 0:
+            self.observer.writes.owed.add(row)
+
+    def step_up(self) -> None:
+        self.user.run("up", "-d")
+
+    def step_down(self) -> None:
+        if self.observer.deployed:
+            self.user.run("down")
+
+    def step_run(self) -> None:
+        self.run_one_off(self.random.choice(["db", "app"]))
+
+    def new_key(self, stem: str) -> str:
+        return f"{stem}{len(self.steps) - 1}"
+
+    def step_rename_volume(self) -> None:
+        service = self.random.choice(["db", "db", "app"])
+        self.edit(**{service: replace(getattr(self.user.file, service), key=self.new_key(service))})
+        self.deploy(service)
+
+    def step_rename_project(self) -> None:
+        self.step_down()
+        self.edit(name=self.new_key("store"))
+        self.deploy(self.random.choice(SERVICES))
+
+    def step_add_volume(self) -> None:
+        self.edit(added=(*self.user.file.added, Volume(self.new_key("files"))))
+        self.deploy("web")
+
+    def step_migration(self) -> None:
+        self.edit(app_version=min(self.user.file.app_version + 1, APP_VERSIONS[-1]))
+        self.deploy("app")
+
+    def step_upgrade(self) -> None:
+        """Follows docs/guides/database-upgrade.md."""
+        file, dump = self.user.file, self.observer.wait_for_programs(0).get("/db")
+        if dump is None or file.db_version == DB_VERSIONS[-1]:
+            return
+        self.edit(db_version=file.db_version + 1, db=replace(file.db, key=self.new_key("db")))
+        self.user.run("up", "-d", "--yes", "db")
+        self.observer.write("db", "/db", sorted(rows(dump)))
+        self.step_up()
+
+    def step_mistake(self) -> None:
+        self.last_good = self.last_good or self.user.file
+        self.edit(db=replace(self.user.file.db, key=self.new_key("oops")))
+        self.user.run("up", "-d")
+
+    def step_undo(self) -> None:
+        way = self.random.choice(["rollback", "file"] + ["release"] * bool(self.observer.snapshots))
+        self.user.file, self.last_good = self.last_good or self.user.file, None
+        if way == "rollback":
+            self.user.run("stack", "rollback", self.observer.deployed_name())
+        elif way == "release":
+            self.restore("--release")
+        else:
+            self.user.run("up", "-d", *self.random.choice([[], ["--carry-data"]]))
+
+    def step_rollback(self) -> None:
+        name = self.observer.deployed_name()
+        generations = self.site.query("stack", "history", name, "--format", "{{.ID}}").split()
+        self.user.run("stack", "rollback", name, *self.random.choice([[], [self.random.choice(generations)]]))
+        self.perhaps_check_out_deployed()
+
+    def perhaps_check_out_deployed(self) -> None:
+        if "db" in self.observer.deployed and self.random.random() < 0.7:
+            self.user.file = self.observer.deployed["db"]
+
+    # ---- backups ----
+
+    def draw_own_keep(self, chance: float) -> Keep | None:
+        return self.random.choice(KEEPS) if self.random.random() < chance else None
+
+    def step_policy(self) -> None:
+        service = self.random.choice(["db", "app", "app", "web", "web"])
+        if service == "web":
+            self.edit(keep=self.draw_own_keep(0.9))
+        else:
+            self.edit(**{service: replace(getattr(self.user.file, service), keep=self.draw_own_keep(0.8))})
+        self.step_up()
+
+    def step_backup(self) -> None:
+        if self.random.random() < 0.8:
+            self.user.run("stack", "backup", self.observer.deployed_name(), *([] if self.user.file.keep else ["--to", "offsite"]))
+        else:
+            self.user.run("volume", "backup", self.random.choice(sorted(self.observer.mounts())), "--to", "offsite")
+
+    def pass_time(self, seconds: int) -> None:
+        """The project's schedule is due at midnight, and those of single volumes at noon."""
+        start, known = self.site.now(), set(self.observer.snapshots)
+        self.site.put_clock_forward(seconds)
+        due_hours = {half % 2 * 12 for half in range(int(start // 43200) + 1, int(self.site.now() // 43200) + 1)}
+        if due_hours:
+            self.observer.last_due_time = time.monotonic()
+        awaited = {name for service, file in self.observer.deployed.items() for name, mount in file.mounts(service).items()
+                   if mount.version and file.keep_at(mount.place) and (12 if mount.has_own_schedule else 0) in due_hours}
+        for elapsed in polls(lambda: "the schedules"):
+            if elapsed > 15 or not awaited or awaited <= {
+                    name for snapshot in set(self.site.repository.snapshots()) - known for name in snapshot.members}:
+                break
+        self.site.wait_until_target_rests(0.8 if awaited else 1.5)
+        self.observer.check_copies()
+
+    def step_minutes(self) -> None:
+        self.pass_time(600)
+
+    def step_days(self) -> None:
+        n_halves = self.random.randint(2, 5)
+        self.user.note(f"{n_halves / 2:g}")
+        for _ in range(n_halves):
+            self.pass_time(DAY_S // 2)
+            self.write()
+
+    def step_week(self) -> None:
+        self.pass_time(8 * DAY_S)
+
+    # ---- restores ----
+
+    def restore(self, *options: str, at: float | None = None) -> None:
+        command = ["stack", "restore", self.observer.deployed_name() or self.user.file.name, *options]
+        outcome = self.user.run(*command, at=at)
+        offered = printed.find_offered_snapshots(outcome.text) if outcome.status != 0 else []
+        if offered and "--snapshot" not in options:
+            self.restore("--snapshot", self.random.choice(offered), *(["--release"] if "--release" in options else []))
+            return
+        is_declined = outcome.questions or "--yes" in outcome.text
+        if is_declined and "is restored" not in outcome.text and self.random.random() < 0.8:
+            self.user.run(*command, "--yes", at=at)
+
+    def step_restore(self) -> None:
+        name = self.observer.deployed_name() or self.user.file.name
+        backups = [snapshot for snapshot in self.observer.snapshots if snapshot.project == name]
+        way = self.random.choice(["newest"] * 3 + ["at", "snapshot"]) if backups else "newest"
+        release = ["--release"] if self.random.random() < 0.25 else []
+        if way == "at":
+            at = int(self.random.choice(backups).time) + 1
+            self.restore("--at", time.strftime("%F %T UTC", time.gmtime(at)), *release, at=at + 0.999)
+        else:
+            self.restore(*(["--snapshot", self.random.choice(backups).id] if way == "snapshot" else []), *release)
+        if release:
+            self.perhaps_check_out_deployed()
+
+    def step_loss(self) -> None:
+        self.pass_time(60)  # for the save that follows the last deploy
+        self.user.lost_disks = read_disks(self.lab)
+        self.site.lose_nodes()
+        self.observer.snapshots = self.site.repository.snapshots()
+        self.observer.writes.excuse_all_but(self.observer.backed_up())
+        self.user.run(*self.site.init_arguments())
+        self.site.replace_worker()
+        self.last_good = None
+        if self.observer.deployed_name() not in (None, self.user.file.name):
+            self.user.file = next(iter(self.observer.deployed.values()))

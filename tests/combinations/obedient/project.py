@@ -1,0 +1,74 @@
+"""The user's Compose file, in one of its versions."""
+import json
+from dataclasses import dataclass
+
+from .facts import Keep, Mount
+
+SERVICES = ("db", "app", "web")
+DB_VERSIONS, APP_VERSIONS = (15, 16, 17), (1, 2, 3)
+
+
+@dataclass(frozen=True)
+class Volume:
+    key: str
+    is_named: bool = False  # with `name:`, so that it is the same in a renamed project
+    keep: Keep | None = None  # that of its own x-backup
+
+    def __repr__(self) -> str:
+        return self.key + (" (named)" if self.is_named else "") + (f" (own {self.keep})" if self.keep else "")
+
+
+def backup_settings(cron: str, keep: Keep) -> dict:
+    return {"to": "offsite", "cron": cron, "keep": {period: n for period, n in keep._asdict().items() if n}}
+
+
+@dataclass(frozen=True)
+class Project:
+    """`db` and `app` have a volume each. `web` has a folder of the checkout, and the volumes that were added."""
+    name: str
+    keep: Keep | None
+    db: Volume
+    app: Volume
+    has_folder: bool
+    added: tuple[Volume, ...] = ()
+    db_version: int = DB_VERSIONS[0]
+    app_version: int = APP_VERSIONS[0]
+
+    def full_name(self, volume: Volume) -> str:
+        return volume.key if volume.is_named else f"{self.name}_{volume.key}"
+
+    def volumes(self, service: str) -> dict[str, Volume]:
+        """Returns the service's volumes by their places."""
+        if service == "web":
+            return {f"/{volume.key}": volume for volume in self.added}
+        return {f"/{service}": getattr(self, service)}
+
+    def mounts(self, service: str) -> dict[str, Mount]:
+        version = {"db": self.db_version, "app": self.app_version}.get(service)
+        mounts = {self.full_name(volume): Mount(place, version, service == "app", volume.keep is not None)
+                  for place, volume in self.volumes(service).items()}
+        if service == "web" and self.has_folder:
+            mounts[f"{self.name}:./uploads"] = Mount("/uploads")
+        return mounts
+
+    def keep_at(self, place: str) -> Keep | None:
+        return {"/db": self.db.keep, "/app": self.app.keep}.get(place) or self.keep
+
+    def compose_file(self, release: int) -> str:
+        """The label tells which version of the file a service has, also after a rollback. It restarts no task."""
+        images = {"db": f"stand-in-db:{self.db_version}", "app": f"stand-in-app:{self.app_version}",
+                  "web": "stand-in-web:1"}
+        deploy = {"labels": {"release": str(release)}, "update_config": {"monitor": "1s"}}
+        file: dict = {"name": self.name, "services": {}, "volumes": {}}
+        for service in SERVICES:
+            mounts = [f"{volume.key}:{place}" for place, volume in self.volumes(service).items()]
+            mounts += ["./uploads:/uploads"] if service == "web" and self.has_folder else []
+            file["services"][service] = {"image": images[service], "restart": "unless-stopped", "volumes": mounts,
+                                         "network_mode": "none", "deploy": deploy}
+            for volume in self.volumes(service).values():
+                file["volumes"][volume.key] = {"name": volume.key} if volume.is_named else {}
+                if volume.keep:
+                    file["volumes"][volume.key]["x-backup"] = backup_settings("0 12 * * *", volume.keep)
+        if self.keep:
+            file["x-swarm-backup"] = backup_settings("0 0 * * *", self.keep)
+        return json.dumps(file, indent=1)

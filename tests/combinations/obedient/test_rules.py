@@ -1,0 +1,166 @@
+"""Gives the rules right and wrong answers, without a cluster."""
+import unittest
+
+from . import printed
+from .facts import DAY_S, Keep, Member, Mount, Snapshot
+from .restores import Restore, judge_restore
+from .retention import Policies, judge_first_backups, judge_removals, never_lower
+from .writes import Writes, list_refused
+
+
+def files(*numbers: int, version: int | None = None) -> frozenset[str]:
+    return frozenset([f"row-{n}" for n in numbers] + ([f"version-{version}"] if version else []))
+
+
+def backup(day: int, names: str = "db app", kind: str = "scheduled", is_whole: bool = True, project: str = "shop",
+           series: str = "", has_failure: bool = False, version: int | None = None) -> Snapshot:
+    """Each member has one row, which is numbered like the day and the snapshot's ID."""
+    members = {name: Member(f"/{name}", name + series, files(day, version=version)) for name in names.split()}
+    return Snapshot(f"{day:08}", day, day * DAY_S, project, kind, is_whole, members, has_failure)
+
+
+def report(**rows: tuple[int | str, int | str]) -> str:
+    """Takes the cells NEWEST BACKUP and CHOSEN of each row."""
+    lines = ["  ".join([name, *(f"13:00 {cell:08}" if isinstance(cell, int) else cell for cell in cells), "image:1"])
+             for name, cells in rows.items()]
+    return "\n".join(["  ".join(printed.TABLE_HEADER), *lines, "The data of shop is restored."])
+
+
+class Verdicts(unittest.TestCase):
+    def expect(self, findings, *parts: str) -> None:
+        texts = [finding.text for finding in findings]
+        self.assertEqual(len(texts), len(parts), texts)
+        for part, text in zip(parts, texts):
+            self.assertIn(part, text)
+
+
+class WhereWritesAre(Verdicts):
+    def setUp(self) -> None:
+        self.writes = Writes()
+        self.writes.acknowledge("/db", files(1, 2))
+
+    def test_any_copy_will_do(self) -> None:
+        self.expect(self.writes.judge_copies([files(1), files(2)]))
+
+    def test_a_write_without_a_copy_is_lost(self) -> None:
+        self.expect(self.writes.judge_copies([files(1)]), "no volume, kept data or backup has row-2")
+
+    def test_a_warning_excuses_a_default_but_no_advice(self) -> None:
+        self.expect(self.writes.judge_live({"/db": files(1)}, is_advised=False, has_warned=True))
+        self.expect(self.writes.judge_live({"/db": files()}, is_advised=True, has_warned=True), "a next step hid row-1")
+
+    def test_a_warning_lasts_until_the_program_has_run(self) -> None:
+        self.expect(self.writes.judge_live({}, is_advised=False, has_warned=True))
+        self.expect(self.writes.judge_live({"/db": files(1)}, is_advised=False, has_warned=False))
+        self.expect(self.writes.judge_live({"/db": files()}, is_advised=False, has_warned=False), "printed no risk")
+
+    def test_only_a_program_that_migrates_takes_older_data(self) -> None:
+        mounts = {"db": Mount("/db", 2), "app": Mount("/app", 2, migrates=True)}
+        self.assertEqual(set(list_refused(mounts, dict.fromkeys(mounts, files(version=1)))), {"/db"})
+        self.assertEqual(set(list_refused(mounts, dict.fromkeys(mounts, files(version=3)))), {"/db", "/app"})
+
+
+class Restores(Verdicts):
+    def judge(self, snapshots: list[Snapshot], text: str, db: int, app: int | None = None, project: str | None = "shop",
+              is_db_apart: bool = False, **options):
+        mounts = {"db": Mount("/db", 16, has_own_schedule=is_db_apart)} | ({"app": Mount("/app")} if app else {})
+        return judge_restore(Restore(project, snapshots, mounts, {"db": files(99), "app": files(99)},
+                                     {"db": files(db), "app": files(app or 99)}, text, deployed_project="shop", **options))
+
+    def test_the_data_must_be_what_the_table_said(self) -> None:
+        text, snapshots = report(db=(2, "the same")), [backup(1, "db"), backup(2, "db")]
+        self.expect(self.judge(snapshots, text, db=2))
+        self.expect(self.judge(snapshots, text, db=1), "db has row-1, but the command said 00000002")
+
+    def test_data_that_stays_must_not_change(self) -> None:
+        text = report(db=(1, "the same"), app=("none", "stays as it is"))
+        self.expect(self.judge([backup(1, "db")], text, db=1, app=99))
+        self.expect(self.judge([backup(1, "db")], text, db=1, app=1), "app has row-1")
+
+    def test_a_refusal_changes_nothing(self) -> None:
+        self.expect(self.judge([backup(1)], "nothing was restored", db=1), "db has changed")
+
+    def test_only_a_volume_with_its_own_schedule_leaves_the_projects_snapshot(self) -> None:
+        snapshots = [backup(1, kind="manual"), backup(2, "db", kind="manual", is_whole=False)]
+        older, newer = (report(db=(2, chosen), app=(1, "the same")) for chosen in (1, "the same"))
+        self.expect(self.judge(snapshots, older, db=1, app=1))
+        self.expect(self.judge(snapshots, newer, db=2, app=1), "db got 00000002")
+        self.expect(self.judge(snapshots, newer, db=2, app=1, is_db_apart=True))
+        self.expect(self.judge(snapshots, older, db=1, app=1, is_db_apart=True), "db got 00000001")
+
+    def test_a_snapshot_with_a_failure_is_passed_over_but_named(self) -> None:
+        snapshots = [backup(1, "db"), backup(2, "db", has_failure=True)]
+        self.expect(self.judge(snapshots, report(db=(2, 1)), db=1))
+        self.expect(self.judge(snapshots, report(db=(2, "the same")), db=2), "instead of 00000001")
+        self.expect(self.judge(snapshots, report(db=(1, "the same")), db=1), "which was not named")
+
+    def test_a_person_is_asked_about_each_doubt(self) -> None:
+        same = report(db=(2, "the same"))
+        for snapshots, text, options, doubt in [
+                ([backup(2, "db"), backup(3, "db")], report(db=(3, 2)), {"at": 2 * DAY_S}, "passes over 00000003"),
+                ([backup(2, "db", version=15)], same, {}, "was written by version 15"),
+                ([backup(1, "db", series="old"), backup(2, "db")], same, {}, "has two series"),
+                ([backup(2, "db")], report(db=(2, "the same"), app=("none", "stays as it is")), {}, "has no backup")]:
+            self.expect(self.judge(snapshots, text, db=2, could_ask=True, **options), doubt)
+            self.expect(self.judge(snapshots, text, db=2, could_ask=True, has_asked=True, **options))
+
+    def test_of_two_projects_the_newest_backup_wins(self) -> None:
+        snapshots = [backup(1, "db", project="former"), backup(2, "db")]
+        block = "Restoring snapshot {:08} in offsite:\n    db on n1\n".format
+        self.expect(self.judge(snapshots, block(2), db=2, project=None))
+        self.expect(self.judge(snapshots, block(2) + block(1), db=1, project=None),
+                    "db is restored twice", "instead of 00000002", "init exited with 0")
+
+    def test_init_fails_for_data_without_a_backup(self) -> None:
+        text = report(db=(1, "the same"), app=("none", "stays as it is"))
+        self.expect(self.judge([backup(1, "db")], text, db=1, app=99, project=None, status=1))
+        self.expect(self.judge([backup(1, "db")], text, db=1, app=99, project=None), "init exited with 0")
+
+
+class Retention(Verdicts):
+    def remove_first(self, snapshots: list[Snapshot], today: int = 10, shop: Keep = Keep(last=1), **keeps: Keep):
+        policies = Policies({name: frozenset([keep]) for name, keep in keeps.items()}, {"shop": frozenset([shop])})
+        return judge_removals(snapshots, snapshots[1:], [policies], today * DAY_S)
+
+    def test_every_member_and_the_project_must_let_go(self) -> None:
+        snapshots, one, two = [backup(1), backup(2)], Keep(last=1), Keep(last=2)
+        self.expect(self.remove_first(snapshots, db=one, app=one))
+        self.expect(self.remove_first(snapshots, db=two, app=one), "db has keep last=2")
+        self.expect(self.remove_first(snapshots, db=one, app=Keep(daily=2)), "app has keep daily=2")
+        self.expect(self.remove_first(snapshots, db=one, app=one, shop=two), "the project has keep last=2")
+        self.expect(self.remove_first(snapshots, db=one), "app has no policy")
+
+    def test_only_scheduled_backups_of_the_series_count(self) -> None:
+        for later in backup(2, "db", kind="manual"), backup(2, "db", kind="extra"), backup(2, "db", series="new"):
+            self.expect(self.remove_first([backup(1, "db"), later], db=Keep(last=1)), "db has keep last=1")
+
+    def test_a_manual_backup_stays(self) -> None:
+        self.expect(self.remove_first([backup(1, "db", kind="manual"), backup(2, "db")], db=Keep(last=1)), "by hand")
+
+    def test_an_extra_backup_stays_for_a_week_and_three_later_ones(self) -> None:
+        snapshots = [backup(1, "db", kind="extra"), *(backup(day, "db") for day in (2, 3, 4))]
+        self.expect(self.remove_first(snapshots, db=Keep(last=1)))
+        self.expect(self.remove_first(snapshots, today=7, db=Keep(last=1)), "less than seven days")
+        self.expect(self.remove_first(snapshots[:3], db=Keep(last=1)), "fewer than three")
+
+    def test_a_first_backup_is_extra(self) -> None:
+        self.expect(judge_first_backups([], [backup(1, kind="extra")]))
+        self.expect(judge_first_backups([], [backup(1)]), "counts toward keep")
+
+    def test_going_back_takes_the_larger_of_each_number(self) -> None:
+        self.assertEqual(never_lower(frozenset([Keep(1, 3)]), frozenset([Keep(30, 0)])), {Keep(30, 3)})
+
+
+class Advice(unittest.TestCase):
+    def test_next_steps_have_no_placeholder(self) -> None:
+        text = "To go back, run: swarmctl stack rollback shop\n  Next step: swarmctl node rm NODE\n\n    swarmctl cluster resume\n"
+        self.assertEqual(printed.find_next_steps(text), [["stack", "rollback", "shop"], ["cluster", "resume"]])
+
+    def test_choices_are_no_next_steps(self) -> None:
+        text = "To keep what is in use:  swarmctl volume forget old\nTo return to the other:  swarmctl stack rollback shop 8\n"
+        self.assertEqual(printed.find_choices(text), [["volume", "forget", "old"], ["stack", "rollback", "shop", "8"]])
+        self.assertEqual(printed.find_next_steps(text), [])
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,131 @@
+"""How the user runs a command: takes its defaults, draws among its choices, and follows its advice."""
+import json
+import random
+import re
+import shlex
+from dataclasses import replace
+
+from lab import polls
+
+from . import printed
+from .facts import Files, Finding
+from .observer import Observer
+from .programs import read_disks
+from .project import Project
+from .restores import Restore, judge_restore
+from .site import Outcome, Site
+
+ROUNDS_OF_ADVICE = 3
+
+
+def option(args: list[str], name: str) -> str | None:
+    return args[args.index(name) + 1] if name in args else None
+
+
+class User:
+    def __init__(self, site: Site, observer: Observer, file: Project) -> None:
+        self.site, self.observer, self.file = site, observer, file
+        self.random = random.Random()
+        self.lost_disks: dict[str, Files] = {}  # what the nodes had when the cluster was last lost
+
+    def note(self, detail: str) -> None:
+        self.observer.steps[-1] += f"; {detail}"
+
+    def save_file(self) -> None:
+        releases = self.observer.releases
+        if self.file not in releases:
+            releases.append(self.file)
+            self.site.lab.log(f"release {len(releases) - 1}: {self.file}")
+        (self.site.checkout / "compose.yaml").write_text(self.file.compose_file(releases.index(self.file)))
+
+    def answer(self, question: str, is_meant: bool) -> str:
+        """A question with a default gets that, unless it only asks to confirm advice."""
+        letters = [letter for letter in re.findall(r"\[(\w)\]\w", question) if letter != "n"]
+        if "--release" in question or "[r]" in question:
+            letters = []  # a restore's default is no, and the user draws whether to insist
+        answer = "y" if is_meant else self.random.choice(letters) if letters else "" if "/" in question else "n"
+        self.note(f"answers {answer or 'Enter'}")
+        return answer
+
+    def is_futile(self, text: str) -> bool:
+        """Whether a command waits for a program that can't use its data, or for a node that is gone."""
+        if "has been down since" in text:
+            return True
+        return "is restored" in text and ("non-zero exit" in text or bool(self.observer.refused()))
+
+    def run(self, *words: str, role: str = "own", at: float | None = None) -> Outcome:
+        """The role is "own", "next step" or "choice"."""
+        args, observer, is_advised = list(words), self.observer, role == "next step"
+        is_init, is_restore = args[0] == "init", args[0] == "init" or args[:2] == ["stack", "restore"]
+        reads_file = args[0] == "up" or args[:2] == ["compose", "run"]
+        self.note(("" if role == "own" else f"{role}: ") + ("init --from-target" if is_init else shlex.join(args)))
+        self.save_file()
+        if is_restore and not is_init:
+            self.site.wait_until_target_rests(0.3)
+            observer.check_copies()
+        before, refused = self.lost_disks if is_init else read_disks(self.site.lab), observer.refused()
+        outcome = self.site.run(args, lambda question: self.answer(question, role != "own"),
+                                self.is_futile, "n1" if is_init else None)
+        if outcome.status != 0:
+            self.note(f"exit {outcome.status}")
+        if reads_file or is_restore or args[0] == "down" or "rollback" in args:
+            observer.read_services(self.file if reads_file else None, "rollback" in args or "--release" in args)
+        live = observer.wait_for_programs(20 if outcome.status == 0 and role == "own" else 1.5)
+        has_warned = printed.has_risk(outcome.text) or role == "choice" or "is restored" in outcome.text or is_init
+        observer.report(observer.writes.judge_live(live, is_advised, has_warned))
+        for place, reason in observer.refused().items():
+            if is_advised and place not in refused:
+                observer.report([Finding(2, f"after a next step, {reason}")])
+        if role != "own" and outcome.status != 0:
+            observer.report([Finding(3, f"swarmctl {shlex.join(args)} exited with {outcome.status}")])
+        if is_restore:
+            self.judge_restore(Restore(
+                None if is_init else args[2], observer.snapshots, observer.mounts(), before, {}, outcome.text,
+                outcome.status, self.site.now(), observer.deployed_name(), at, option(args, "--snapshot"),
+                "--release" in args, self.site.has_terminal and "--yes" not in args and not is_init,
+                bool(outcome.questions)))
+        observer.check_copies()
+        first_step = printed.find_first_step(outcome.text) if outcome.status != 0 else None
+        if first_step and self.run(*first_step, role="next step").status == 0:
+            return self.run(*words, role=role, at=at)
+        if role == "own":
+            self.follow(outcome.text)
+        return outcome
+
+    def judge_restore(self, restore: Restore) -> None:
+        if restore.project not in (None, restore.deployed_project):
+            restore.mounts = {}
+        restore.newer_snapshots = [s for s in self.site.repository.snapshots() if s not in restore.snapshots]
+        for elapsed in polls(lambda: "the disks"):  # where no task waits for it, data is put in place a little later
+            findings = list(judge_restore(replace(restore, after=read_disks(self.site.lab))))
+            if elapsed > 4 or not any("the command said" in finding.text for finding in findings):
+                break
+        self.observer.report(findings)
+
+    def follow(self, text: str, depth: int = 0) -> None:
+        """Runs the next steps that a command has printed, one of its choices, and what those print in turn."""
+        choices = printed.find_choices(text)
+        commands = [(args, "next step") for args in printed.find_next_steps(text)]
+        for args, role in commands + ([(self.random.choice(choices), "choice")] if choices else []):
+            outcome = self.run(*args, role=role)
+            if depth < 1:
+                self.follow(outcome.text, depth + 1)
+
+    def read_problems(self) -> list[dict]:
+        problems = json.loads(self.site.query("status", "--format", "json"))["Problems"] or []
+        # The timer of the cluster's daily save does not notice that the clock has been put forward.
+        problems = [problem for problem in problems if problem["Code"] != "kept-state-late"]
+        for problem in problems:
+            self.site.lab.log(f"status: {problem['Title']}: {' '.join(problem['Details'] or [])}")
+        return problems
+
+    def follow_status(self) -> None:
+        """Rule 4: three rounds of advice for each problem end in a clean status."""
+        rounds: dict[str, int] = {}
+        while problems := [p for p in self.read_problems() if rounds.get(p["Title"], 0) <= ROUNDS_OF_ADVICE]:
+            title, args = problems[0]["Title"], printed.as_arguments(problems[0]["NextStep"])
+            rounds[title] = rounds.get(title, 0) + 1
+            if rounds[title] > ROUNDS_OF_ADVICE:
+                self.observer.report([Finding(4, f"after {ROUNDS_OF_ADVICE} rounds of advice: {title}")])
+            elif args:
+                self.follow(self.run(*args, role="next step").text, 1)
