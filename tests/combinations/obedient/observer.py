@@ -7,7 +7,7 @@ from lab import polls
 
 from .facts import Files, Finding, Mount, Snapshot
 from .programs import find_running, list_files, read_disks
-from .project import Project
+from .project import SERVICES, Project
 from .retention import NO_POLICY, Policies, Policy, judge_first_backups, judge_removals, never_lower
 from .site import Site
 from .writes import Writes, list_refused
@@ -44,9 +44,10 @@ class Observer:
     def read_services(self, sent: Project | None, goes_back: bool) -> None:
         """sent is the file that the command has read, if it has read one."""
         ids = self.site.query("service", "ls", "-q").split()
-        specs = [service["Spec"] for service in json.loads(self.site.query("service", "inspect", *ids) or "[]")] if ids else []
+        services = json.loads(ids and self.site.query("service", "inspect", *ids) or "[]")
+        specs = [service["Spec"] for service in services]
         deployed = {spec["Name"].split("_")[1]: self.releases[int(spec["Labels"]["release"])] for spec in specs
-                    if "release" in spec["Labels"] and spec["Name"].split("_")[1] in ("db", "app", "web")}
+                    if "release" in spec["Labels"] and spec["Name"].split("_")[1] in SERVICES}
         has_changed, self.deployed = deployed != self.deployed, deployed
         if deployed and (has_changed or sent):
             self.update_policies({*deployed.values(), *filter(None, [sent])}, goes_back)

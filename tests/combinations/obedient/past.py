@@ -18,14 +18,14 @@ from .user import User
 
 RULES = (1, 2, 3, 4, 6, 7)
 KINDS = {
-    "days": 5, "minutes": 1, "week": 1, "backup": 4, "policy": 4, "rename-volume": 2, "rename-project": 2, "mistake": 2,
-    "undo": 0, "upgrade": 1.5, "migration": 1, "add-volume": 1, "run": 0.5, "down": 0.5, "up": 0.5, "rollback": 1,
-    "restore": 4, "loss": 0.5,
+    "days": 7, "minutes": 1, "week": 1, "backup": 6, "policy": 6, "rename-volume": 1.5, "rename-project": 3,
+    "mistake": 1.5, "undo": 0, "upgrade": 1, "migration": 1, "add-volume": 1, "run": 0.5, "down": 0.5, "up": 0.5,
+    "rollback": 1.5, "restore": 3, "loss": 0.5,
 }
 # The ways to deploy an edit, with their weights.
 WAYS = {("up",): 8, ("carry",): 2, ("down", "up"): 1, ("part", "up"): 1, ("part",): 1, ("run", "up"): 1,
         ("down", "run", "up"): 2}
-KEEPS = [Keep(last=1), Keep(last=2), Keep(daily=2), Keep(last=1, daily=3), Keep(last=30)]
+KEEPS = [Keep(last=1), Keep(last=1), Keep(last=2), Keep(daily=2), Keep(last=1, daily=3), Keep(last=30)]
 
 
 class Past:
@@ -36,8 +36,8 @@ class Past:
         self.site = Site(lab, has_terminal=seed % 2 == 1)
         self.observer = Observer(self.site, self.steps)
         self.user = User(self.site, self.observer, Project(
-            "shop", self.random.choice(KEEPS + [Keep(last=30)] * 2 + [None]),
-            Volume("data", self.random.random() < 0.5, self.draw_own_keep(0.2)),
+            "shop", self.random.choice(KEEPS + [Keep(last=30)] * 5 + [None] * 3),
+            Volume("data", self.random.random() < 0.7, self.draw_own_keep(0.2)),
             Volume("thumbs", False, self.draw_own_keep(0.25)), has_folder=self.random.random() < 0.7))
         self.last_good: Project | None = None  # the file before a mistake that has not been undone
 
@@ -50,8 +50,8 @@ class Past:
         for _ in range(n_steps - 1):
             self.take_step(self.draw_kind())
         self.take_step(self.random.choice([kind for kind in ("loss", "restore") if kind in self.kinds] or ["up"]))
-        lines = [f"rule {finding.rule}, step {step}: {finding.text}" for step, finding in dict.fromkeys(self.observer.findings)
-                 if finding.rule in self.rules]
+        lines = [f"rule {finding.rule}, step {step}: {finding.text}"
+                 for step, finding in dict.fromkeys(self.observer.findings) if finding.rule in self.rules]
         if lines:
             raise Failure("\n    ".join([f"{'at' if self.site.has_terminal else 'without'} a terminal", *lines]))
 
@@ -174,7 +174,7 @@ class Past:
         return self.random.choice(KEEPS) if self.random.random() < chance else None
 
     def step_policy(self) -> None:
-        service = self.random.choice(["db", "app", "app", "web", "web"])
+        service = self.random.choice(["db", "app", "app", "web"])
         if service == "web":
             self.edit(keep=self.draw_own_keep(0.9))
         else:
@@ -183,7 +183,7 @@ class Past:
 
     def step_backup(self) -> None:
         if self.random.random() < 0.8:
-            self.user.run("stack", "backup", self.observer.deployed_name(), *([] if self.user.file.keep else ["--to", "offsite"]))
+            self.user.run("stack", "backup", self.observer.deployed_name(), "--to", "offsite")
         else:
             self.user.run("volume", "backup", self.random.choice(sorted(self.observer.mounts())), "--to", "offsite")
 
@@ -207,7 +207,7 @@ class Past:
         self.pass_time(600)
 
     def step_days(self) -> None:
-        n_halves = self.random.randint(2, 5)
+        n_halves = self.random.randint(1, 5)
         self.user.note(f"{n_halves / 2:g}")
         for _ in range(n_halves):
             self.pass_time(DAY_S // 2)
@@ -248,7 +248,9 @@ class Past:
         self.site.lose_nodes()
         self.observer.snapshots = self.site.repository.snapshots()
         self.observer.writes.excuse_all_but(self.observer.backed_up())
-        self.user.run(*self.site.init_arguments())
+        origin = printed.find_latest_origin(self.user.run(*self.site.init_arguments()).text)
+        if origin:
+            self.user.run(*self.site.init_arguments(), "--origin", origin)
         self.site.replace_worker()
         self.last_good = None
         if self.observer.deployed_name() not in (None, self.user.file.name):

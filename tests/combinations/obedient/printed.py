@@ -54,6 +54,12 @@ def find_offered_snapshots(text: str) -> list[str]:
     return re.findall(r'"--snapshot ([0-9a-f]{8})"', text)
 
 
+def find_latest_origin(text: str) -> str | None:
+    """A repository has several after a cluster has been restored from it."""
+    match = re.search(r"the latest first: ([\w-]+)", text)
+    return match[1] if match else None
+
+
 def find_choices(text: str) -> list[list[str]]:
     """Finds the commands of two or more successive lines "To LABEL: COMMAND", which exclude each other."""
     block = re.search(r"(^ *To [^:\n]+: +swarmctl .*\n?){2,}", text, re.MULTILINE)
@@ -62,7 +68,8 @@ def find_choices(text: str) -> list[list[str]]:
 
 def find_transfers(text: str) -> list[Transfer]:
     transfers = []
-    for heading, lines in re.findall(r"^(Restoring snapshot .*(?:\nand snapshot .*)*):\n((?: {4}.*\n)+)", text, re.MULTILINE):
+    block = r"^(Restoring snapshot .*(?:\nand snapshot .*)*):\n((?: {4}.*\n)+)"
+    for heading, lines in re.findall(block, text, re.MULTILINE):
         for source, target in re.findall(r"^ {4}(\S+)(?: as (\S+))? on \S+", lines, re.MULTILINE):
             transfers.append(Transfer(source, target or source, re.findall(r"snapshot ([0-9a-f]{8})", heading)))
     return transfers

@@ -14,7 +14,7 @@ class Restore:
     project: str | None  # None stands for `init --from-target`, which restores all projects
     snapshots: list[Snapshot]  # as before the command
     mounts: dict[str, Mount]  # those of the deployed project, after the command
-    before: dict[str, Files]
+    before: dict[str, Files]  # for `init`, what the lost nodes had
     after: dict[str, Files]
     text: str
     status: int = 0
@@ -77,7 +77,7 @@ def find_source(restore: Restore, name: str, row: printed.Row | None) -> tuple[S
     named = [by_id[key] for key in ([row.chosen] if row else transfer.snapshots if transfer else []) if key in by_id]
     holders = [s for s in named if source in s.members]
     matching = [s for s in holders if rows(s.members[source].files) == rows(restore.after.get(name, NOTHING))]
-    return newest(matching or holders), source
+    return next(iter(matching or holders), None), source
 
 
 def judge_data(restore: Restore, name: str, row: printed.Row | None, chosen: Snapshot | None,
@@ -88,7 +88,7 @@ def judge_data(restore: Restore, name: str, row: printed.Row | None, chosen: Sna
     elif row is None:
         said, promised = "nothing", found | {SENT_FILE} if ":./" in name and name in restore.after else found
     elif row.chosen == "stays as it is":
-        said, promised = row.chosen, restore.before.get(name, NOTHING)
+        said, promised = row.chosen, restore.before.get(name, NOTHING) if restore.project else NOTHING
     elif row.chosen in ("starts empty", "as the project sends it"):
         said, promised = row.chosen, frozenset([SENT_FILE] if "sends" in row.chosen else [])
     else:

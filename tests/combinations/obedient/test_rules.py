@@ -64,8 +64,8 @@ class Restores(Verdicts):
     def judge(self, snapshots: list[Snapshot], text: str, db: int, app: int | None = None, project: str | None = "shop",
               is_db_apart: bool = False, **options):
         mounts = {"db": Mount("/db", 16, has_own_schedule=is_db_apart)} | ({"app": Mount("/app")} if app else {})
-        return judge_restore(Restore(project, snapshots, mounts, {"db": files(99), "app": files(99)},
-                                     {"db": files(db), "app": files(app or 99)}, text, deployed_project="shop", **options))
+        before, after = dict.fromkeys(mounts, files(99)), {"db": files(db)} | ({"app": files(app)} if app else {})
+        return judge_restore(Restore(project, snapshots, mounts, before, after, text, deployed_project="shop", **options))
 
     def test_the_data_must_be_what_the_table_said(self) -> None:
         text, snapshots = report(db=(2, "the same")), [backup(1, "db"), backup(2, "db")]
@@ -112,9 +112,9 @@ class Restores(Verdicts):
                     "db is restored twice", "instead of 00000002", "init exited with 0")
 
     def test_init_fails_for_data_without_a_backup(self) -> None:
-        text = report(db=(1, "the same"), app=("none", "stays as it is"))
-        self.expect(self.judge([backup(1, "db")], text, db=1, app=99, project=None, status=1))
-        self.expect(self.judge([backup(1, "db")], text, db=1, app=99, project=None), "init exited with 0")
+        text = report(db=(1, "the same"), app=("none", "starts empty"))
+        self.expect(self.judge([backup(1, "db")], text, db=1, project=None, status=1))
+        self.expect(self.judge([backup(1, "db")], text, db=1, project=None), "init exited with 0")
 
 
 class Retention(Verdicts):
@@ -153,11 +153,13 @@ class Retention(Verdicts):
 
 class Advice(unittest.TestCase):
     def test_next_steps_have_no_placeholder(self) -> None:
-        text = "To go back, run: swarmctl stack rollback shop\n  Next step: swarmctl node rm NODE\n\n    swarmctl cluster resume\n"
+        text = "To go back, run: swarmctl stack rollback shop\n  Next step: swarmctl node rm NODE\n"
+        text += "\n    swarmctl cluster resume\n"
         self.assertEqual(printed.find_next_steps(text), [["stack", "rollback", "shop"], ["cluster", "resume"]])
 
     def test_choices_are_no_next_steps(self) -> None:
-        text = "To keep what is in use:  swarmctl volume forget old\nTo return to the other:  swarmctl stack rollback shop 8\n"
+        text = "To keep what is in use:  swarmctl volume forget old\n"
+        text += "To return to the other:  swarmctl stack rollback shop 8\n"
         self.assertEqual(printed.find_choices(text), [["volume", "forget", "old"], ["stack", "rollback", "shop", "8"]])
         self.assertEqual(printed.find_next_steps(text), [])
 

@@ -66,6 +66,8 @@ class User:
         before, refused = self.lost_disks if is_init else read_disks(self.site.lab), observer.refused()
         outcome = self.site.run(args, lambda question: self.answer(question, role != "own"),
                                 self.is_futile, "n1" if is_init else None)
+        if is_init and printed.find_latest_origin(outcome.text):
+            return outcome
         if outcome.status != 0:
             self.note(f"exit {outcome.status}")
         if reads_file or is_restore or args[0] == "down" or "rollback" in args:
