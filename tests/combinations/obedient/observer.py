@@ -23,6 +23,7 @@ class Observer:
         self.owners: dict[str, str] = {}  # the project that last mounted each piece of data
         self.in_force = [Policies()]  # since the last look at the repository
         self.snapshots: list[Snapshot] = []
+        self.writers: dict[tuple[str, str], int | None] = {}
         self.last_due_time = 0.0  # when a schedule was last due, by the host's clock
 
     def report(self, findings: Iterable[Finding]) -> None:
@@ -96,6 +97,8 @@ class Observer:
         before, after = self.snapshots, self.site.repository.snapshots()
         for snapshot in sorted({*before} ^ {*after}, key=lambda snapshot: snapshot.rank):
             self.site.lab.log(f"the repository has {'gained' if snapshot in after else 'lost'} {snapshot}")
+            for name, mount in self.mounts().items():
+                self.writers.setdefault((snapshot.id, name), mount.version)
         removals = list(judge_removals(before, after, self.in_force, self.site.now()))
         self.report(removals)
         if time.monotonic() > self.last_due_time + 30:

@@ -25,6 +25,9 @@ class Restore:
     with_release: bool = False
     could_ask: bool = False  # at a terminal, and without --yes
     has_asked: bool = False
+    # The version that was deployed at each backup, by snapshot and name. After a wrong carry, the stamp is another.
+    writers: dict[tuple[str, str], int | None] = field(default_factory=dict)
+    live: dict[str, Files] = field(default_factory=dict)  # what the running programs see afterward, by place
     newer_snapshots: list[Snapshot] = field(default_factory=list)  # those that came while it ran
 
 
@@ -60,9 +63,10 @@ def judge_choice(restore: Restore, name: str, chosen: Snapshot | None) -> Iterat
     rival = newest(choice for other in {s.project for s in pool} - {project}
                    for choice in list_right_choices(name, None, [s for s in pool if s.project == other]))
     if rival and all(rival.rank > choice.rank for choice in right):
-        right = right | {rival} if restore.project else {rival}
-        if restore.project and len(right) == 1 and chosen is None:
-            return  # the project that was named has no backup of it
+        if right:
+            right = right | {rival} if restore.project else {rival}
+        elif chosen or not restore.project:  # the project has no snapshot that this data would have to match
+            right = {rival, newest(s for s in pool if name in s.members)} - {None}
     if restore.snapshot:
         right = {s for s in pool if s.id == restore.snapshot and name in s.members}
     if right and chosen not in right and chosen not in restore.newer_snapshots:
@@ -82,11 +86,11 @@ def find_source(restore: Restore, name: str, row: printed.Row | None) -> tuple[S
 
 def judge_data(restore: Restore, name: str, row: printed.Row | None, chosen: Snapshot | None,
                source: str) -> Iterator[Finding]:
-    found = restore.after.get(name, NOTHING)
+    found, mount = restore.after.get(name, NOTHING), restore.mounts.get(name)
     if chosen:
         said, promised = str(chosen), chosen.members[source].files
     elif row is None:
-        said, promised = "nothing", found | {SENT_FILE} if ":./" in name and name in restore.after else found
+        said, promised = "nothing", found | {SENT_FILE} if ":./" in name else found
     elif row.chosen == "stays as it is":
         said, promised = row.chosen, restore.before.get(name, NOTHING) if restore.project else NOTHING
     elif row.chosen in ("starts empty", "as the project sends it"):
@@ -94,7 +98,8 @@ def judge_data(restore: Restore, name: str, row: printed.Row | None, chosen: Sna
     else:
         yield Finding(6, f"the table has {row.chosen} for {name}, which is no backup of {source}")
         return
-    lacks_sent_file = SENT_FILE in promised - found and name in restore.after  # an unwritten folder has no copy
+    # A folder gets the project's files when a task starts.
+    lacks_sent_file = mount and mount.place in restore.live and SENT_FILE in promised - restore.live[mount.place]
     if rows(found) != rows(promised) or lacks_sent_file:
         yield Finding(6, f"{name} has {describe(found)}, but the command said {said}: {describe(promised)}")
 
@@ -108,8 +113,9 @@ def find_doubt(restore: Restore, name: str, row: printed.Row | None, chosen: Sna
     if restore.project is None:
         return None
     mount, member = restore.mounts.get(name), chosen.members[source]
-    if mount and mount.version and stamp(member.files) not in (None, mount.version) and not restore.with_release:
-        return f"was written by version {stamp(member.files)}"
+    writer = restore.writers.get((chosen.id, source)) or stamp(member.files)
+    if mount and mount.version and writer not in (None, mount.version) and not restore.with_release:
+        return f"was written by version {writer}"
     began = min((s.time for s in backups if s.members[name].series == member.series), default=0)
     if not (restore.snapshot or restore.at) and restore.now - began < 6 * DAY_S and any(
             s.members[name].series != member.series and s.project == chosen.project and rows(s.members[name].files)
@@ -132,7 +138,7 @@ def judge_restore(restore: Restore) -> Iterator[Finding]:
     for name in sorted({*restore.mounts, *dict(table), *(t.target for t in transfers)}):
         row = dict(table).get(name)
         chosen, source = find_source(restore, name, row)
-        if table and row is None and (chosen or not restore.with_release):
+        if table and row is None and (chosen or rows(restore.before.get(name, NOTHING)) and not restore.with_release):
             yield Finding(6, f"the table has no row for {name}")
         yield from judge_data(restore, name, row, chosen, source)
         yield from judge_choice(restore, name, chosen)

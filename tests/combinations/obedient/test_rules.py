@@ -2,7 +2,7 @@
 import unittest
 
 from . import printed
-from .facts import DAY_S, Keep, Member, Mount, Snapshot
+from .facts import DAY_S, SENT_FILE, Keep, Member, Mount, Snapshot
 from .restores import Restore, judge_restore
 from .retention import Policies, judge_first_backups, judge_removals, never_lower
 from .writes import Writes, list_refused
@@ -76,6 +76,13 @@ class Restores(Verdicts):
         text = report(db=(1, "the same"), app=("none", "stays as it is"))
         self.expect(self.judge([backup(1, "db")], text, db=1, app=99))
         self.expect(self.judge([backup(1, "db")], text, db=1, app=1), "app has row-1")
+
+    def test_a_folder_must_get_the_projects_files_again(self) -> None:
+        name, text = "shop:./uploads", report(**{"shop:./uploads": ("none", "as the project sends it")})
+        restore = Restore("shop", [], {name: Mount("/uploads")}, {}, {}, text, live={"/uploads": frozenset([SENT_FILE])})
+        self.expect(judge_restore(restore))
+        restore.live = {"/uploads": files()}
+        self.expect(judge_restore(restore), "has nothing, but the command said as the project sends it")
 
     def test_a_refusal_changes_nothing(self) -> None:
         self.expect(self.judge([backup(1)], "nothing was restored", db=1), "db has changed")

@@ -85,7 +85,7 @@ class User:
                 None if is_init else args[2], observer.snapshots, observer.mounts(), before, {}, outcome.text,
                 outcome.status, self.site.now(), observer.deployed_name(), at, option(args, "--snapshot"),
                 "--release" in args, self.site.has_terminal and "--yes" not in args and not is_init,
-                bool(outcome.questions)))
+                bool(outcome.questions), observer.writers, live))
         observer.check_copies()
         first_step = printed.find_first_step(outcome.text) if outcome.status != 0 else None
         if first_step and self.run(*first_step, role="next step").status == 0:
