@@ -61,6 +61,7 @@ class Snapshot:
     is_whole: bool  # a backup of the project, and not of one volume
     members: dict[str, Member] = field(hash=False)
     has_failure: bool = False
+    untouched: frozenset[str] = frozenset()  # the folders that had only what the project sent
 
     def __str__(self) -> str:
         return f"{self.id} ({self.kind}, of {self.project if self.is_whole else ', '.join(self.members)})"

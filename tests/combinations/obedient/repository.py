@@ -62,14 +62,15 @@ def parse_snapshot(entry: dict, paths: list[str]) -> Snapshot:
         if match := re.search(r"/\.mirrors/([^/]+)/_data/([^/]+)$", path):
             files[data_name(match[1])].add(match[2])
     saved = {data_name(value) for key, value in tags if key == "volume"}
-    members = {}
+    members = {name: Member("", name, frozenset(files[name])) for name in saved}  # unmounted data may have no item
     for key, series, _, _, place, *_ in (value.split(":") for key, value in tags if key == "item"):
         if data_name(key) in saved:
             members[data_name(key)] = Member(unquote(place), series, frozenset(files[data_name(key)]))
     kind = next((kind for kind in ("scheduled", "extra") if kind in values), "manual")
     has_failure = any(key == "absent" and not value.split(":")[6] for key, value in tags)
+    untouched = frozenset(data_name(value.split(":")[0]) for key, value in tags if key == "sent")
     return Snapshot(entry["id"][:8], int(values["rank"]), int(values["instant"]) / 1000, values.get("project", ""), kind,
-                    "whole" in values, members, has_failure)
+                    "whole" in values, members, has_failure, untouched)
 
 
 class Repository:
@@ -97,7 +98,7 @@ class Repository:
 
     def read_new(self) -> None:
         entries = [entry for entry in self.restic("snapshots") if entry["id"] not in self.known]
-        self.known |= {entry["id"]: None for entry in entries if "project=" not in " ".join(entry.get("tags", []))}
+        self.known |= {entry["id"]: None for entry in entries if "volume=" not in " ".join(entry.get("tags", []))}
         entries = {entry["id"]: entry for entry in entries if entry["id"] not in self.known}
         for found in self.restic("find", *(f"--snapshot={key}" for key in entries), "*") if entries else []:
             paths = [match["path"] for match in found["matches"]]

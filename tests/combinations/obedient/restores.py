@@ -60,6 +60,9 @@ def judge_choice(restore: Restore, name: str, chosen: Snapshot | None) -> Iterat
     mount = restore.mounts.get(name)
     project = restore.project or (restore.deployed_project if mount else chosen and chosen.project)
     right = list_right_choices(name, mount, [s for s in pool if s.project == project])
+    whole = newest(s for s in pool if s.project == (project or name.partition(":")[0]) and s.is_whole and not s.has_failure)
+    if chosen is None and whole and name in whole.untouched and not restore.snapshot:
+        return
     rival = newest(choice for other in {s.project for s in pool} - {project}
                    for choice in list_right_choices(name, None, [s for s in pool if s.project == other]))
     if rival and all(rival.rank > choice.rank for choice in right):
@@ -106,8 +109,11 @@ def judge_data(restore: Restore, name: str, row: printed.Row | None, chosen: Sna
 
 def find_doubt(restore: Restore, name: str, row: printed.Row | None, chosen: Snapshot | None, source: str) -> str | None:
     backups = [s for s in restore.snapshots if name in s.members]
+    if chosen is None and row and row.chosen == "as the project sends it":
+        last = newest(s for s in restore.snapshots if name in s.untouched or name in s.members)
+        return f"passes over {last}" if last in backups else None
     if chosen is None:
-        return "has no backup" if row and row.newest is None and row.chosen != "as the project sends it" else None
+        return "has no backup" if row and row.newest is None else None
     if backups and newest(backups).rank > chosen.rank:
         return f"passes over {newest(backups)}"
     if restore.project is None:
