@@ -178,6 +178,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 5), &pb__file_ref__descriptor, "skipped_variables"},
 	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "is_extra"},
 	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "retentions"},
+	{FORMAT_VERSION(0, 6), &pb__data_change__descriptor, NULL},
 	{FORMAT_VERSION(0, 6), &pb__group_member__descriptor, "is_spared"},
 	{FORMAT_VERSION(0, 6), &pb__group_operation__descriptor, "own_paths"},
 	{FORMAT_VERSION(0, 6), &pb__project_point__descriptor, "unsaved"},

@@ -12,6 +12,7 @@ struct waiting {
 	uint64_t began_ms;   /* the command's first use of the cluster, on the monotonic clock */
 	char **deployed_services; /* the names of those that a deploy has taken from the files */
 	char **answering_routes;  /* the URLs that answered before the command's change */
+	bool has_replaced_data;   /* the command has, so a rollback would not take it back */
 	bool has_running_tasks;   /* when the last wait for services ended */
 	/* After a deploy that has changed nothing, its facts still hold for a moment. */
 	const struct facts *facts;

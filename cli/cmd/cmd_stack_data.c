@@ -3,12 +3,17 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/project_calls.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/human.h"
+#include "cli/output/table.h"
+#include "cli/output/two_sets.h"
 #include "cli/project/project.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
+
+#include <unistd.h>
 
 static json_t *format_size(uint64_t n_bytes, bool is_partial)
 {
@@ -46,10 +51,62 @@ static json_t *make_row(const Pb__DataItem *item, json_t *owned_size)
 
 	for (size_t i = 0; i < item->n_users; i++)
 		sw_buf_addf(&users, "%s%s", i > 0 ? ", " : "", item->users[i]);
-	return json_pack("{ss, ss, ss, so, ss, ss, so, ss}", "Name", name, "Kind", item->kind,
-			 "Node", item->node, "Size", owned_size, "UsedBy", sw_buf_str(&users),
-			 "Standby", item->standby, "LastBackup", backup, "Risk",
-			 item->is_on_one_disk ? "one disk" : "");
+	return json_pack("{ss, ss, ss, so, ss, ss, so, ss, ss, ss}", "Name", name, "Kind",
+			 item->kind, "Node", item->node, "Size", owned_size, "UsedBy",
+			 sw_buf_str(&users), "Standby", item->standby, "LastBackup", backup, "Risk",
+			 item->is_on_one_disk ? "one disk" : "", "Leftover",
+			 item->leftover != NULL ? item->leftover->reason : "", "RemoveCommand",
+			 item->leftover != NULL ? item->leftover->remove_command : "");
+}
+
+/* `rows` are those of the list's items, in the same order. */
+static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t *rows,
+			   struct sw_error *err)
+{
+	static const char format[] =
+		"table {{.Name}}\t{{.Size}}\t{{.Since}}\t{{.Reason}}\t{{.ToDeleteIt}}";
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 22);
+	sw_autojson json_t *leftovers = json_array();
+
+	for (size_t i = 0; i < list->n_items; i++) {
+		const Pb__Leftover *l = list->items[i]->leftover;
+		const json_t *row = json_array_get(rows, i);
+
+		if (l == NULL || row == NULL)
+			continue;
+		json_array_append_new(
+			leftovers,
+			json_pack("{sO, sO, so, ss, ss}", "Name", json_object_get(row, "Name"),
+				  "Size", json_object_get(row, "Size"), "Since",
+				  json_sprintf("%.16s UTC", utc_text(l->since_ms).text), "Reason",
+				  l->reason, "ToDeleteIt", l->remove_command));
+	}
+	if (json_array_size(leftovers) == 0)
+		return 0;
+	if (table_render(leftovers, NULL, format, NULL, &text, err) != 0)
+		return err->code;
+	fprintf(f, "\nNo service uses the following data. It stays until you delete it.\n%s",
+		sw_buf_str(&text));
+	return 0;
+}
+
+/* A script that reads the table gets nothing else on standard output. */
+static int print_remarks(struct cli *cli, const Pb__DataListReply *list, const json_t *rows,
+			 struct sw_error *err)
+{
+	FILE *f = isatty(STDOUT_FILENO) ? stdout : stderr;
+
+	fflush(stdout);
+	if (print_leftovers(f, list, rows, err) != 0)
+		return err->code;
+	for (size_t i = 0; i < list->n_two_sets; i++) {
+		const Pb__TwoSets *sets = list->two_sets[i];
+
+		fputc('\n', f);
+		two_sets_print(cli->client, f, sets, SETS_AFTER_DEPLOY);
+		choices_print(f, "", sets->choices, sets->n_choices);
+	}
+	return 0;
 }
 
 int cmd_stack_data(struct cli *cli, struct sw_error *err)
@@ -71,8 +128,11 @@ int cmd_stack_data(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; i < list->n_items; i++)
 		json_array_append_new(
 			rows, make_row(list->items[i], describe_size(cli, list->items[i], usage)));
-	return cli_print_rows(cli, rows,
-			      "table {{.Name}}\t{{.Kind}}\t{{.Node}}\t{{.Size}}\t{{.UsedBy}}\t"
-			      "{{.Standby}}\t{{.LastBackup}}\t{{.Risk}}",
-			      NULL, err);
+	rc = cli_print_rows(cli, rows,
+			    "table {{.Name}}\t{{.Kind}}\t{{.Node}}\t{{.Size}}\t{{.UsedBy}}\t"
+			    "{{.Standby}}\t{{.LastBackup}}\t{{.Risk}}",
+			    NULL, err);
+	if (rc != 0 || cli_option_value(cli, "format") != NULL)
+		return rc;
+	return print_remarks(cli, list, rows, err);
 }

@@ -10,6 +10,7 @@
 #include "cli/output/human.h"
 #include "cli/output/output.h"
 #include "cli/output/text.h"
+#include "cli/output/two_sets.h"
 #include "proto/msg.h"
 #include "proto/problem.h"
 
@@ -86,6 +87,7 @@ static void print_problem(struct client *c, const Pb__Problem *problem, int64_t 
 		print_line("  Since: ", human_time_ago(problem->since_ms, now_ms, ago_text));
 	if (problem->command[0] != 0)
 		print_line("  Next step: ", problem->command);
+	choices_print(stdout, "  ", problem->choices, problem->n_choices);
 }
 
 static void print_overview(struct client *c, const Pb__OverviewReply *overview)
@@ -104,14 +106,17 @@ static void print_overview(struct client *c, const Pb__OverviewReply *overview)
 
 static json_t *problem_to_json(const Pb__Problem *p)
 {
-	json_t *details = json_array();
+	json_t *details = json_array(), *choices = json_array();
 
+	for (size_t i = 0; i < p->n_choices; i++)
+		json_array_append_new(choices, json_pack("{ss ss}", "Label", p->choices[i]->label,
+							 "Command", p->choices[i]->command));
 	for (size_t i = 0; i < p->n_details; i++)
 		json_array_append_new(details, json_string(p->details[i]));
-	return json_pack("{ss ss ss so sI ss ss sb}", "Kind", problem_kind_name(p->kind), "Name",
+	return json_pack("{ss ss ss so sI ss ss sb so}", "Kind", problem_kind_name(p->kind), "Name",
 			 p->name, "Title", p->title, "Details", details, "Since",
 			 (json_int_t)(p->since_ms / 1000), "NextStep", p->command, "Code", p->code,
-			 "Counts", !p->is_remark);
+			 "Counts", !p->is_remark, "Choices", choices);
 }
 
 static int print_formatted(struct cli *cli, const Pb__OverviewReply *overview, struct sw_error *err)

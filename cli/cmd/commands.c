@@ -885,7 +885,7 @@ const struct command cli_commands[] = {
 	 "Restore a volume from a backup, and keep the data that it replaces",
 	 volume_restore_options, cmd_volume_restore, 1, 1, false},
 	{"volume forget", "VOLUME|PATH...",
-	 "Let services start with an empty volume, instead of waiting for its data", NULL,
+	 "Stop waiting for a volume's data, or dismiss a notice about it; deletes no files", NULL,
 	 cmd_volume_forget, 1, NO_LIMIT, false},
 	{"volume rm", "[OPTIONS] VOLUME...", "Remove volumes and delete their data on every node",
 	 OPTIONS({"force", 'f', NULL, "Ignore volumes that do not exist"},

@@ -7,6 +7,7 @@
 #include "cli/deploy/risk_facts.h"
 #include "cli/output/question.h"
 #include "cli/output/risks.h"
+#include "cli/output/two_sets.h"
 #include "proto/deploy/legacy.h"
 #include "proto/msg.h"
 
@@ -137,13 +138,19 @@ static bool is_carried(const Pb__RiskTerms *terms, const char *data)
 	return false;
 }
 
+/* Other advice has a reservation, so only the option can ask for that copy. */
+static bool offers_carry(const Pb__Risk *risk)
+{
+	return risk->can_carry && *risk->advice == 0;
+}
+
 /* A risk that has outlasted its pair is not offered again. */
 static size_t count_carriable(const Pb__RiskTerms *terms, const struct news *news)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < news->n_risks; i++)
-		n += news->risks[i]->can_carry && !is_carried(terms, news->risks[i]->data);
+		n += offers_carry(news->risks[i]) && !is_carried(terms, news->risks[i]->data);
 	return n;
 }
 
@@ -157,7 +164,7 @@ static void record_verdict(Pb__RiskTerms *terms, const struct news *news, enum v
 	for (size_t i = 0; i < news->n_risks; i++) {
 		const Pb__Risk *risk = news->risks[i];
 
-		if (verdict != VERDICT_CARRY || !risk->can_carry) {
+		if (verdict != VERDICT_CARRY || !offers_carry(risk)) {
 			terms->accepted[terms->n_accepted++] = risk->key;
 		} else if (!is_carried(terms, risk->data)) {
 			Pb__CarryPair *pair = msg_new(&pb__carry_pair__descriptor);
@@ -207,6 +214,20 @@ static void show(const struct review *r, const struct news *news, bool is_warnin
 	risks_print(r->out->err, subject, news->risks, news->n_risks);
 }
 
+/* Each table costs calls to the nodes, and a long list would push the risks off the screen. */
+static void show_data(const struct review *r, const struct news *news)
+{
+	enum { TABLES_MAX = 3 };
+	size_t n_shown = 0;
+
+	for (size_t i = 0; i < news->n_risks && n_shown < TABLES_MAX; i++)
+		if (news->risks[i]->sets != NULL && r->client != NULL) {
+			two_sets_print(r->client, r->out->err, news->risks[i]->sets,
+				       SETS_BEFORE_DEPLOY);
+			n_shown++;
+		}
+}
+
 static int refuse(const struct reporter *out, enum risk_policy policy, struct sw_error *err)
 {
 	if (out->exit_status != NULL)
@@ -240,8 +261,10 @@ int review_decide(struct review *r, const Pb__RiskReport *report, struct sw_erro
 	if (news.n_risks == 0)
 		return 0;
 	show(r, &news, /* is_warning */ !asks && verdict == VERDICT_GO_ON);
-	if (asks)
+	if (asks) {
+		show_data(r, &news);
 		verdict = ask(r, &news, verdict);
+	}
 	if (verdict == VERDICT_REFUSE)
 		return refuse(r->out, r->policy, err);
 	if (verdict == VERDICT_STOP)
@@ -265,6 +288,14 @@ static bool asks_for_copies(const struct review *r)
 	return r->terms->n_carries > 0 || (as_deploy(r) != NULL && as_deploy(r)->carry_data);
 }
 
+static bool has_risk_of_replacing(const Pb__StackApplyReply *plan)
+{
+	for (size_t i = 0; plan->risk_report != NULL && i < plan->risk_report->n_risks; i++)
+		if (plan->risk_report->risks[i]->kind == PB__RISK_KIND__RISK_REPLACES_DATA)
+			return true;
+	return false;
+}
+
 static int check_copies(const struct review *r, const Pb__StackApplyReply *plan, bool may_ask,
 			struct sw_error *err)
 {
@@ -272,7 +303,7 @@ static int check_copies(const struct review *r, const Pb__StackApplyReply *plan,
 		.client = r->client,
 		.out = r->out,
 		.cause = r->terms->n_carries > 0 ? "--carry" : "--carry-data",
-		.may_ask = may_ask,
+		.may_ask = may_ask && !has_risk_of_replacing(plan), /* that has been decided */
 	};
 
 	return asks_for_copies(r) ? carry_check_plan(&check, plan, err) : 0;

@@ -199,7 +199,9 @@ static int report_losses(struct waiting *waiting, const struct losses *l, struct
 	if (list->n_addresses > SHOWN_MAX)
 		fprintf(waiting->out->err, "Nor do %zu more: see \"swarmctl http ls\"\n",
 			list->n_addresses - SHOWN_MAX);
-	print_way_back(waiting->out->err, service_of(l, first), l->scope->terms.is_of_stack);
+	if (!waiting->has_replaced_data)
+		print_way_back(waiting->out->err, service_of(l, first),
+			       l->scope->terms.is_of_stack);
 	*waiting->out->exit_status = EXIT_PAUSED;
 	return sw_fail(err, SW_EPRECOND, "%s answered before this change, and does not now",
 		       first->url);

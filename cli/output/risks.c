@@ -15,9 +15,12 @@ char *risk_describe_remedy(const Pb__Risk *risk)
 		return sw_strdup(risk->advice);
 	sw_autofree char *data = tie_quote(risk->data);
 
-	return sw_asprintf("to take the data along, add \"--carry %s\"; to bring it back after the "
-			   "deploy, run \"swarmctl volume carry %s\"",
-			   data, data);
+	/* After the deploy, a copy would replace what the service has written meanwhile. */
+	if (risk->sets == NULL || *risk->sets->project == 0)
+		return sw_asprintf("to take the data along, add \"--carry %s\"", data);
+	return sw_asprintf("to take the data along, add \"--carry %s\". Without it, nothing is "
+			   "deleted, and afterward \"swarmctl stack data %s\" shows the choices",
+			   data, risk->sets->project);
 }
 
 void risks_print(FILE *f, const char *subject, Pb__Risk *const *risks, size_t n)

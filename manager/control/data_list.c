@@ -245,9 +245,10 @@ static int list_stack(const struct rights *rights, const char *name, Pb__DataLis
 		store_find_by_name(rights->store, PB__KIND__KIND_STACK, name);
 
 	if (*name != 0 && rights_cover(rights, name))
-		listing_add_stack(rights->store, name, reply);
+		listing_add_stack(rights->store, name, sw_wall_ms(), reply);
 	msg_filter(reply->items, &reply->n_items, is_item_visible, rights);
-	if (reply->n_items == 0 && (stack == NULL || !rights_cover(rights, name)))
+	if (reply->n_items + reply->n_two_sets == 0 &&
+	    (stack == NULL || !rights_cover(rights, name)))
 		return sw_fail(err, SW_ENOTFOUND, "no such stack: %.100s", name);
 	return 0;
 }

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "manager/control/releases.h"
+#include "manager/data/history.h"
 #include "manager/store/completion.h"
 #include "manager/store/features.h"
 #include "proto/msg.h"
@@ -19,7 +20,10 @@ enum { GENERATIONS_KEPT = 10 };
 /* A service that fails later than this has probably worked before. */
 enum { FIRST_START_MAX_MS = 60 * 60 * 1000 };
 
-/* The last good generation stays, however many failed ones follow it. */
+/*
+ * The last good generation stays, however many failed ones follow it. So do those that ran before the
+ * latest changes to the project's data.
+ */
 static void prune_generations(const struct store *s, struct store_tx *tx, uint64_t stack_id,
 			      uint64_t newest_generation)
 {
@@ -35,7 +39,7 @@ static void prune_generations(const struct store *s, struct store_tx *tx, uint64
 	it = (struct store_iter){0};
 	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack_id, &it)) != NULL;)
 		if (g->generation + GENERATIONS_KEPT <= newest_generation &&
-		    g->generation != last_good)
+		    g->generation != last_good && !history_pins_generation(s, g->spec->name, g->id))
 			store_tx_remove(tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 

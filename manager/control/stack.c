@@ -137,10 +137,6 @@ static bool accept_rollbacks(struct store_tx *tx, const Pb__StackSpec *spec)
 /* Creates or updates the stack object itself, and saves the new generation. */
 static void put_stack(struct deployment *d)
 {
-	/* What a rollback leaves behind belongs to the version that it gives up. */
-	sw_automsg Pb__CarryList *left_behind = d->is_rollback
-							? msg_new(&pb__carry_list__descriptor)
-							: carry_plan_list_offers(&d->review);
 	Pb__Stack *stack;
 
 	if (d->old == NULL) {
@@ -154,6 +150,11 @@ static void put_stack(struct deployment *d)
 	}
 	ctl_put_volume_policies(d->tx, d->spec, stack);
 	d->reply->generation = ++stack->generation;
+	/* What a rollback leaves behind belongs to the version that it gives up. */
+	sw_automsg Pb__CarryList *left_behind =
+		d->is_rollback ? msg_new(&pb__carry_list__descriptor)
+			       : carry_plan_record_offers(&d->review, stack->generation);
+
 	ctl_save_generation(d->control, d->tx, d->stack_id, stack->generation, d->spec,
 			    d->request->commit, left_behind);
 }

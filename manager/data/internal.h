@@ -30,7 +30,9 @@ struct risk {
 	const char *data;    /* "" if it is about none */
 	uint64_t node_id;    /* of the data */
 	char *owned_text;
-	char *owned_advice; /* NULL if the data can be carried */
+	char *owned_advice;      /* NULL if the data can be carried */
+	bool can_carry;          /* it can, although the advice has a reservation */
+	Pb__TwoSets *owned_sets; /* or NULL */
 };
 /** Ignores a risk that has the kind, service, data and node of an earlier one. */
 void review_add_risk(struct data_review *r, struct risk risk);

@@ -213,6 +213,14 @@ void left_behind_record(struct store_tx *tx, const char *stack, const struct los
 	edited->hidden_from = place;
 }
 
+void left_behind_note_offer(struct store_tx *tx, const struct loss *l, uint64_t generation)
+{
+	const Pb__VolumeCopy *c = copies_find(tx, l->from, l->node_id);
+
+	if (c != NULL && c->hidden_from != NULL && c->hidden_from->left_ms == store_tx_now(tx))
+		edit(tx, c)->hidden_from->generation = generation;
+}
+
 void left_behind_clear(struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	if (c->hidden_from != NULL)
@@ -245,6 +253,41 @@ const Pb__Service *left_behind_find_rival(const struct store_tx *tx, const Pb__V
 	return NULL;
 }
 
+char *left_behind_look_command(const char *stack)
+{
+	return *stack != 0 ? sw_asprintf("swarmctl stack data %s", stack)
+			   : sw_strdup("swarmctl status");
+}
+
+static Pb__DataSet *make_set(const char *name, const Pb__VolumeCopy *c, const char *image)
+{
+	Pb__DataSet *set = msg_new(&pb__data_set__descriptor);
+
+	msg_set_str(&set->name, name);
+	msg_set_str(&set->image, image);
+	set->node_id = c != NULL ? c->node_id : 0;
+	return set;
+}
+
+Pb__TwoSets *left_behind_describe_sets(const struct store_tx *tx, const Pb__VolumeCopy *hidden,
+				       const Pb__DataPlace *was, const Pb__Service *service,
+				       const char *mounted)
+{
+	Pb__TwoSets *sets = msg_new(&pb__two_sets__descriptor);
+
+	msg_set_str(&sets->project, was->stack);
+	msg_set_str(&sets->service, service != NULL ? service->spec->name : was->service);
+	msg_set_str(&sets->path, was->target);
+	sets->other = make_set(hidden->name, hidden, was->image_line);
+	if (service == NULL || mounted == NULL)
+		return sets;
+	sw_autofree char *image = service_image_line(service->spec);
+
+	sets->mounted =
+		make_set(mounted, copies_find_for_slot(tx, mounted, service->id, was->slot), image);
+	return sets;
+}
+
 bool left_behind_is_hidden(const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	if (c->hidden_from == NULL)
@@ -262,24 +305,6 @@ bool left_behind_is_hidden(const struct store_tx *tx, const Pb__VolumeCopy *c)
 	       find_mounter(tx, c, /* must_write */ true) == NULL;
 }
 
-static const Pb__GroupMember *find_member(const struct store_tx *tx, const char *name)
-{
-	const Pb__VolumeGroup *g = copies_find_group(tx, name);
-
-	return g != NULL ? group_find_member(g, name) : NULL;
-}
-
-static bool is_restored_since(const struct store_tx *tx, const char *name, int64_t since_ms)
-{
-	const Pb__VolumeGroup *g = copies_find_group(tx, name);
-
-	if (g == NULL)
-		return false;
-	const Pb__GroupOperation *last = group_operation(g);
-
-	return *last->snapshot != 0 && *last->error == 0 && last->stopped_ms >= since_ms;
-}
-
 struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	const Pb__DataPlace *was = c->hidden_from;
@@ -291,7 +316,10 @@ struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__V
 	sw_auto(places) struct places places = places_of_slot(s, was->slot, NULL);
 	const struct place *p = places_find_target(&places, was->target);
 
-	if (p == NULL || p->name == NULL || !p->holds_data || was->is_part)
+	if (p == NULL || p->name == NULL || !p->holds_data)
+		return way;
+	way.mounted = sw_strdup(p->name);
+	if (was->is_part)
 		return way;
 	bool overlaps = member_contains(p->name, c->name) || member_contains(c->name, p->name);
 
@@ -301,19 +329,11 @@ struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__V
 	way.reader = find_mounter(tx, c, /* must_write */ false);
 	if (way.reader == NULL && left_behind_find_rival(tx, c, p->name, s->id) == NULL)
 		way.to = sw_strdup(p->name);
-	const Pb__GroupMember *m = find_member(tx, p->name), *hidden = find_member(tx, c->name);
-
-	way.has_other_copy = m != NULL && *m->copy_from != 0 && m->copy_ms >= was->left_ms;
-	/* A carry passes the series on too, so that alone does not show a restore. */
-	bool shares_series =
-		m != NULL && hidden != NULL && member_series(m) == member_series(hidden);
-
-	way.has_restored_copy = shares_series && !way.has_other_copy &&
-				is_restored_since(tx, p->name, was->left_ms);
 	return way;
 }
 
 void way_back_fini(struct way_back *w)
 {
+	free(w->mounted);
 	free(w->to);
 }

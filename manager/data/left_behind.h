@@ -16,6 +16,8 @@
 void left_behind_follow_pass(struct store_tx *tx);
 /** Records that the heir of the loss, a service of `stack`, goes on without the data. */
 void left_behind_record(struct store_tx *tx, const char *stack, const struct loss *l);
+/** Lets --carry-data copy the loss, if it is on record, for as long as the generation is current. */
+void left_behind_note_offer(struct store_tx *tx, const struct loss *l, uint64_t generation);
 /** Ends that record. */
 void left_behind_clear(struct store_tx *tx, const Pb__VolumeCopy *c);
 /** Records the place of a service that is being removed, and has no heir so far. */
@@ -37,6 +39,12 @@ bool left_behind_had_place(const struct store_tx *tx, const char *name, const ch
 const Pb__Service *left_behind_find_rival(const struct store_tx *tx, const Pb__VolumeCopy *from,
 					  const char *to, uint64_t heir_id);
 
+/** Returns the command that shows a project's hidden data beside what is in use. The caller frees it. */
+char *left_behind_look_command(const char *stack);
+/** Returns the two sets, without choices. `mounted` is the data that the service has instead, or NULL. */
+Pb__TwoSets *left_behind_describe_sets(const struct store_tx *tx, const Pb__VolumeCopy *hidden,
+				       const Pb__DataPlace *was, const Pb__Service *service,
+				       const char *mounted);
 /** Whether `status` lists the data as hidden. */
 bool left_behind_is_hidden(const struct store_tx *tx, const Pb__VolumeCopy *c);
 
@@ -44,11 +52,10 @@ bool left_behind_is_hidden(const struct store_tx *tx, const Pb__VolumeCopy *c);
 struct way_back {
 	const Pb__Service *service; /* NULL if it has been removed */
 	uint32_t slot;
-	char *to; /* NULL if the service has nothing at that path that could take a copy */
-	bool has_other_copy;    /* other data has been carried to `to` since this was hidden */
-	bool has_restored_copy; /* a backup of this data has been restored to `to` */
-	const Pb__Service
-		*reader; /* if not NULL, that is because this service still mounts the data */
+	char *mounted; /* the data that it has at that path now, or NULL */
+	char *to;      /* the same, but NULL unless that could take a copy */
+	/* If not NULL, `to` is NULL because this service still mounts the hidden data. */
+	const Pb__Service *reader;
 };
 struct way_back left_behind_find_way_back(const struct store_tx *tx, const Pb__VolumeCopy *c);
 void way_back_fini(struct way_back *w);

@@ -3,7 +3,9 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
+#include "proto/msg.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
@@ -75,13 +77,54 @@ static const char *stack_of_heir(const struct data_review *r, const struct loss 
 	return stack != NULL ? stack->name : r->stack;
 }
 
+/* A carry is only offered if it replaces no written data, and gives no program another one's files. */
+static void add_reservation(struct data_review *r, const struct loss *l, struct risk *risk)
+{
+	const Pb__TwoSets *sets = risk->owned_sets;
+	const Pb__VolumeCopy *other =
+		copies_find_for_slot(r->tx, l->to, l->heir_id, l->place->slot);
+	sw_autofree char *from = tie_quote(l->from),
+			 *look = left_behind_look_command(sets->project);
+
+	if (other != NULL && review_copy_is_written(r, other)) {
+		risk->owned_advice = sw_asprintf(
+			"nothing is deleted, and afterward \"%s\" shows both sets of files", look);
+	} else if (*sets->other->image != 0 &&
+		   !sw_streq(sets->other->image, sets->mounted->image)) {
+		risk->owned_advice = sw_asprintf("if %s can read the files that %s wrote, add "
+						 "\"--carry %s\" to take them along",
+						 sets->mounted->image, sets->other->image, from);
+		risk->can_carry = true;
+	}
+}
+
+static void add_risk(struct data_review *r, const struct loss *l, char *owned_text,
+		     char *owned_advice)
+{
+	struct risk risk = {PB__RISK_KIND__RISK_HIDDEN_DATA,
+			    l->heir,
+			    l->from,
+			    l->node_id,
+			    owned_text,
+			    owned_advice};
+	const Pb__Service *heir = store_tx_get(r->tx, PB__KIND__KIND_SERVICE, l->heir_id);
+	const Pb__VolumeCopy *hidden = copies_find(r->tx, l->from, l->node_id);
+
+	if (hidden != NULL) {
+		risk.owned_sets = left_behind_describe_sets(r->tx, hidden, l->place, heir, l->to);
+		msg_set_str(&risk.owned_sets->project, stack_of_heir(r, l));
+	}
+	if (hidden != NULL && risk.owned_advice == NULL)
+		add_reservation(r, l, &risk);
+	review_add_risk(r, risk);
+}
+
 static void report_loss(struct data_review *r, const struct loss *l)
 {
 	sw_autofree char *text = describe(r, l), *advice = advise(l);
 
 	if (loses_last_user(l)) {
-		review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, l->heir, l->from,
-						 l->node_id, take_ptr(&text), take_ptr(&advice)});
+		add_risk(r, l, take_ptr(&text), take_ptr(&advice));
 		left_behind_record(r->tx, stack_of_heir(r, l), l);
 		return;
 	}

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/anonymous.h"
+#include "manager/data/left_behind.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/msg.h"
 
@@ -51,7 +52,9 @@ static void append_risk(struct data_review *r, const struct risk *risk)
 
 	item->kind = risk->kind;
 	item->key = key_of(risk);
-	item->can_carry = risk->owned_advice == NULL;
+	item->can_carry = risk->can_carry || risk->owned_advice == NULL;
+	if (risk->owned_sets != NULL)
+		item->sets = msg_clone_of(Pb__TwoSets, risk->owned_sets);
 	msg_set_str(&item->service, risk->service);
 	msg_set_str(&item->data, risk->data);
 	msg_set_str(&item->text, risk->owned_text);
@@ -69,6 +72,7 @@ void review_add_risk(struct data_review *r, struct risk risk)
 		r->n_unlisted_risks++;
 	free(risk.owned_text);
 	free(risk.owned_advice);
+	msg_cleanup(&risk.owned_sets);
 }
 
 static bool is_accepted(const Pb__RiskTerms *terms, uint64_t key)
@@ -91,13 +95,14 @@ bool review_holds(const struct data_review *r)
 
 static char *describe_as_warning(const struct data_review *r, const Pb__Risk *risk)
 {
-	if (!risk->can_carry)
+	if (*risk->advice != 0)
 		return sw_asprintf("%s; %s", risk->text, risk->advice);
 	if (r->offers_carry_data && losses_offer(&r->losses, risk->data))
 		return sw_asprintf("%s. To copy them, deploy with --carry-data", risk->text);
-	sw_autofree char *command = tie_command("carry", risk->data);
+	/* By the time that anybody reads this, the service has written to its new data. */
+	sw_autofree char *command = left_behind_look_command(r->stack);
 
-	return sw_asprintf("%s. To copy them, run: %s", risk->text, command);
+	return sw_asprintf("%s. To see the choices, run: %s", risk->text, command);
 }
 
 Pb__RiskReport *review_finish(struct data_review *r)

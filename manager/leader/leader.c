@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/history.h"
 #include "manager/data/left_behind.h"
 #include "manager/http/sites.h"
 #include "manager/leader/address_owners.h"
@@ -57,6 +58,8 @@ enum { NODES_PER_SWEEP_MS = 50 };
 /* After a pass fails, the leader pauses, because an immediate retry would most likely fail too. */
 enum { FIRST_RETRY_MS = 50, MAX_RETRY_MS = 5000 };
 
+enum { HISTORY_PERIOD_MS = 3600 * 1000 };
+
 struct leader {
 	struct store *store;
 	struct store_watcher watcher;
@@ -70,6 +73,7 @@ struct leader {
 	struct address_owners *address_owners; /* resolves conflicts between node addresses */
 	struct claims claims;
 	struct deploy_order deploy_order;
+	uint64_t history_due_ms; /* when the entries of removed projects are next looked at */
 	struct sw_rand rand;
 	struct reports *reports;
 	size_t max_changes; /* limit for the next pass; lowered after a pass that was too large */
@@ -511,6 +515,10 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	l->has_backlog |= sched_run(l->sched, tx, l->max_changes);
 	groups_follow_placements(l->groups, tx);
 	l->needs_pass = more_work || l->has_backlog || l->has_urgent_reports;
+	if (mono_ms >= l->history_due_ms) {
+		history_expire(tx);
+		l->history_due_ms = mono_ms + HISTORY_PERIOD_MS;
+	}
 	events_trim(tx); /* operators add events too, even if a pass has nothing else to do */
 	if (store_tx_is_empty(tx)) {
 		reports_finish_pass(l->reports, /* committed */ true);

@@ -56,14 +56,46 @@ static void add_unread_list(struct survey *sv, const Pb__BackupTarget *target)
 struct newer_set {
 	const Pb__UnseenBackup *named[NAMED_BACKUPS_MAX];
 	size_t n;
+	bool replaces_data;
 };
+
+static bool has_live_copy(const struct store *s, const char *name)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = store_next_volume_copy(s, name, &it)) != NULL;) {
+		const Pb__Node *n = store_node(s, c->node_id);
+
+		if (!c->unchanged && n != NULL && n->state == PB__NODE_STATE__NODE_READY)
+			return true;
+	}
+	return false;
+}
+
+/* Tasks may have written since, so a restore is the next step only while no copy can be reached. */
+static void advise_on_newer_set(Pb__Problem *problem, const Pb__UnseenBackup *first,
+				const char *restore, bool replaces_data)
+{
+	sw_autofree char *name = member_display_name(first->member);
+	sw_autofree char *label = sw_asprintf("To go without the backup of %s", name);
+
+	if (!replaces_data) {
+		problem_set_next_step(problem, sw_strdup(restore));
+	} else {
+		problem_set_next_step(problem, *first->project != 0
+						       ? sw_asprintf("%s --dry-run", restore)
+						       : tie_command("inspect", first->member));
+		problem_add_choice(problem, "To replace what is in use with the backup",
+				   sw_strdup(restore));
+	}
+	problem_add_choice(problem, label, tie_command("forget", first->member));
+}
 
 static void add_newer_set(struct survey *sv, const Pb__BackupTarget *target, const char *command,
 			  const struct newer_set *set)
 {
 	const Pb__UnseenBackup *first = set->named[0];
 	sw_autofree char *first_name = member_display_name(first->member);
-	sw_autofree char *forget = tie_command("forget", first->member);
 	const struct problem_words words = {.project = *first->project != 0 ? first->project
 									    : first_name,
 					    .target = target->spec->name};
@@ -80,8 +112,7 @@ static void add_newer_set(struct survey *sv, const Pb__BackupTarget *target, con
 	}
 	if (set->n > NAMED_BACKUPS_MAX)
 		problem_add_detail(problem, "There are %zu more.", set->n - NAMED_BACKUPS_MAX);
-	problem_add_detail(problem, "To go without %s, run: %s", first_name, forget);
-	problem_set_next_step(problem, sw_strdup(command));
+	advise_on_newer_set(problem, first, command, set->replaces_data);
 	survey_add(sv, problem);
 }
 
@@ -108,6 +139,7 @@ static void add_newer_backups(struct survey *sv, const Pb__BackupTarget *target)
 		if (set->n < NAMED_BACKUPS_MAX)
 			set->named[set->n] = backup;
 		set->n++;
+		set->replaces_data |= has_live_copy(sv->store, backup->member);
 	}
 	for (size_t i = 0; i < sets.n_entries; i++)
 		add_newer_set(sv, target, sets.entries[i].key, sets.entries[i].value);

@@ -111,6 +111,22 @@ static const char *describe_closest_fit(struct survey *sv, const Pb__Task *t)
 	return free_entry->text;
 }
 
+/* A stack's rollback also takes back the services whose updates have succeeded. */
+static bool deploy_has_changed_data(const struct store *store, const Pb__Service *failed)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Service *s;
+	     (s = store_next_stack_service(store, failed->stack_id, &it)) != NULL;) {
+		bool is_of_same_deploy =
+			s->update != NULL && s->update->started_ms >= failed->update->started_ms;
+
+		if (is_of_same_deploy && update_changes_data(s))
+			return true;
+	}
+	return false;
+}
+
 static void check_service(struct survey *sv, const struct condition *c)
 {
 	const Pb__Service *s = c->service;
@@ -134,7 +150,11 @@ static void check_service(struct survey *sv, const struct condition *c)
 	/* `explain` goes on to list every node's reason. */
 	if (f->kind == FINDING_NO_NODE && f->task != NULL && sv->overview != NULL)
 		hints.closest_fit = describe_closest_fit(sv, f->task);
-	survey_add(sv, finding_describe(c, f, &hints));
+	Pb__Problem *problem = finding_describe(c, f, &hints);
+
+	if (*problem->rollback_stack != 0 && deploy_has_changed_data(sv->store, s))
+		problem_look_before_rollback(problem, s);
+	survey_add(sv, problem);
 }
 
 void survey_services(struct survey *sv)

@@ -78,6 +78,7 @@ static char *owner_of_group(const struct store_tx *tx, const Pb__VolumeGroup *g)
 char *owner_of_object(const struct store_tx *tx, Pb__Kind kind, const void *object)
 {
 	const Pb__Volume *volume = object;
+	const Pb__DataChange *change = object;
 
 	if (object == NULL)
 		return NULL;
@@ -113,6 +114,8 @@ char *owner_of_object(const struct store_tx *tx, Pb__Kind kind, const void *obje
 		return owner_of_data(tx, ((const Pb__VolumeCopy *)object)->name);
 	case PB__KIND__KIND_VOLUME_GROUP:
 		return owner_of_group(tx, object);
+	case PB__KIND__KIND_DATA_CHANGE:
+		return *change->project != 0 ? sw_strdup(change->project) : NULL;
 	case PB__KIND__KIND_EVENT:
 		return event_owners_of_subject(tx, object);
 	default:

@@ -305,6 +305,31 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 	}
 }
 
+static bool begins_operation(const struct store_change *c)
+{
+	const Pb__VolumeGroup *old = (const Pb__VolumeGroup *)c->old;
+	const Pb__VolumeGroup *new = (const Pb__VolumeGroup *)c->new;
+
+	if (new == NULL || new->operation == NULL || new->state == PB__GROUP_STATE__GROUP_STEADY)
+		return false;
+	return old == NULL || old->operation == NULL || old->operation->id != new->operation->id;
+}
+
+/* An operation gets its entry in the history only when it switches the data, in a later pass. */
+static void set_actor_of_data_changes(struct store_tx *tx, const char *actor)
+{
+	struct store_change c;
+
+	for (struct store_iter it = {0};
+	     store_tx_next_change(tx, PB__KIND__KIND_DATA_CHANGE, &it, &c);)
+		if (c.old == NULL && c.new != NULL)
+			msg_set_str(&((Pb__DataChange *)c.new)->actor, actor);
+	for (struct store_iter it = {0};
+	     store_tx_next_change(tx, PB__KIND__KIND_VOLUME_GROUP, &it, &c);)
+		if (begins_operation(&c))
+			msg_set_str(&((Pb__VolumeGroup *)c.new)->operation->actor, actor);
+}
+
 void events_set_actor(struct store_tx *tx, const char *actor)
 {
 	const struct store_object *object;
@@ -326,6 +351,7 @@ void events_set_actor(struct store_tx *tx, const char *actor)
 	     store_tx_next_changed_object(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &object);)
 		if (object != NULL && store_stack_generation(store_tx_get_store(tx), id) == NULL)
 			msg_set_str(&((Pb__StackGeneration *)object)->actor, actor);
+	set_actor_of_data_changes(tx, actor);
 }
 
 void events_trim(struct store_tx *tx)

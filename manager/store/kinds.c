@@ -160,6 +160,7 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 					  backup_target_name},
 	[PB__KIND__KIND_ALERT] = {"alert", &pb__alert__descriptor, NULL},
 	[PB__KIND__KIND_IMAGE_TAG] = {"image tag", &pb__image_tag__descriptor, NULL},
+	[PB__KIND__KIND_DATA_CHANGE] = {"data change", &pb__data_change__descriptor, NULL},
 };
 
 #define X(KIND, name, type)                                                \

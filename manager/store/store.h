@@ -52,7 +52,7 @@
 	X(ALERT, alert, Pb__Alert)                                 \
 	X(IMAGE_TAG, image_tag, Pb__ImageTag)
 
-#define STORE_KIND_COUNT (PB__KIND__KIND_IMAGE_TAG + 1)
+#define STORE_KIND_COUNT (PB__KIND__KIND_DATA_CHANGE + 1)
 
 /**
  * The first fields of every object (checked against each type at compile time). `version` is the

@@ -6,7 +6,9 @@
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
+#include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/task_state.h"
 #include "proto/volume_name.h"
@@ -175,6 +177,24 @@ static void continue_series(const struct store_tx *tx, Pb__GroupMember *m, const
 		m->series = member_series(original);
 }
 
+static void record_in_history(struct store_tx *tx, const struct carry *carry,
+			      const Pb__GroupMember *m, uint64_t node_id)
+{
+	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, carry->service_id);
+	/* A deploy creates its stack last, so only the label names a new one. */
+	const char *project = s != NULL && s->stack_id != 0
+				      ? msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL)
+				      : NULL;
+	const Pb__Stack *stack =
+		s != NULL ? store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id) : NULL;
+	const struct history_change change = {
+		stack != NULL ? stack->name : project ?: "",
+		s != NULL ? PB__DATA_CHANGE_KIND__CHANGE_CARRY : PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER,
+		.actor = ""};
+
+	project_record_replacement(tx, change, m, node_id, m->epoch + 1);
+}
+
 int carry_begin(struct store_tx *tx, const struct carry *carry, uint64_t *ret_group_id,
 		struct sw_error *err)
 {
@@ -194,6 +214,7 @@ int carry_begin(struct store_tx *tx, const struct carry *carry, uint64_t *ret_gr
 	g = row_load(tx, members_unite(tx, &(struct gathering){from->node_id, &copy, 1}));
 	m = (Pb__GroupMember *)group_find_member(g, to);
 	SW_ASSERT(m != NULL);
+	record_in_history(tx, carry, m, g->primary_id);
 	m->origin = PB__ORIGIN__ORIGIN_COPY;
 	displace_other_copies(tx, g, to);
 	m->epoch++;

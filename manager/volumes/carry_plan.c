@@ -5,7 +5,10 @@
 #include "base/str.h"
 #include "manager/data/anonymous.h"
 #include "manager/data/copies.h"
+#include "manager/data/history.h"
 #include "manager/data/left_behind.h"
+#include "manager/data/replaced_data.h"
+#include "manager/store/features.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/mounters.h"
 #include "proto/deploy/plan.h"
@@ -51,14 +54,15 @@ static int begin(struct store_tx *tx, const struct carry *c, struct outcome *out
 	return 0;
 }
 
-static int begin_in_deploy(struct store_tx *tx, const struct carry *c, Pb__StackApplyReply *reply,
+static int begin_in_deploy(struct data_review *r, const struct carry *c, Pb__StackApplyReply *reply,
 			   struct sw_error *err)
 {
 	struct outcome out = {&reply->carries, &reply->warnings, &reply->n_warnings};
 	sw_autofree char *from = member_display_name(c->from->name),
 			 *to = member_display_name(c->to);
 
-	if (begin(tx, c, &out, err) != 0)
+	replaced_data_judge(r, c->from, c->to, c->service_id, c->slot);
+	if (begin(r->tx, c, &out, err) != 0)
 		return err->code;
 	msg_add(&reply->notes, &reply->n_notes,
 		sw_asprintf("%s gets a copy of %s; its tasks stop meanwhile", to, from));
@@ -98,7 +102,7 @@ static int carry_loss(struct data_review *r, struct loss *l, bool names_destinat
 				names_destination};
 
 	l->is_carried = true;
-	return begin_in_deploy(r->tx, &c, reply, err);
+	return begin_in_deploy(r, &c, reply, err);
 }
 
 /* ---- --carry-data ---- */
@@ -129,17 +133,75 @@ static const Pb__VolumeCopy *find_offered(const struct store_tx *tx, const Pb__C
 	return copies_find_for_slot(tx, c->from, c->service_id, c->slot);
 }
 
-static int carry_offers(struct store_tx *tx, const Pb__StackGeneration *last,
+static Pb__Carry *make_offer(const char *from, const char *to, const Pb__DataPlace *was,
+			     uint64_t service_id)
+{
+	Pb__Carry *c = msg_new(&pb__carry__descriptor);
+
+	msg_set_str(&c->from, from);
+	msg_set_str(&c->to, to);
+	msg_set_str(&c->own_path, was->own_path);
+	c->service_id = service_id;
+	c->slot = was->slot;
+	return c;
+}
+
+/* After `down`, the numbers of the generations begin again. */
+static bool is_offered_by(const Pb__StackGeneration *g, const Pb__DataPlace *was)
+{
+	return was != NULL && was->generation == g->generation && was->left_ms == g->created_ms &&
+	       sw_streq(was->stack, g->spec->name);
+}
+
+static void add_recorded_offers(const struct store_tx *tx, const Pb__StackGeneration *last,
+				Pb__CarryList *offers)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(store_tx_get_store(tx), PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;) {
+		const Pb__VolumeCopy *c = store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, o->id);
+
+		if (c == NULL || !is_offered_by(last, c->hidden_from))
+			continue;
+		sw_auto(way_back) struct way_back way = left_behind_find_way_back(tx, c);
+
+		if (way.to != NULL)
+			msg_add(&offers->items, &offers->n_items,
+				make_offer(c->name, way.to, c->hidden_from, way.service->id));
+	}
+}
+
+/* An operator has chosen those files, so the old ones must not be put over them. */
+static bool has_got_other_files(const struct store_tx *tx, const char *name, int64_t since_ms)
+{
+	const Pb__VolumeGroup *g = copies_find_group(tx, name);
+	const Pb__GroupMember *m = g != NULL ? group_find_member(g, name) : NULL;
+	/* A format without a history shows at least the last carry. */
+	bool has_got_copy = m != NULL && m->copy_ms >= since_ms;
+
+	return has_got_copy || history_has_replaced(store_tx_get_store(tx), name, since_ms);
+}
+
+static int carry_offers(struct data_review *r, const Pb__StackGeneration *last,
 			Pb__StackApplyReply *reply, struct sw_error *err)
 {
-	if (last->n_left_behind > CARRIES_MAX)
-		return refuse_too_many(last->n_left_behind, err);
-	for (size_t i = 0; i < last->n_left_behind; i++) {
-		const Pb__Carry *offer = last->left_behind[i];
-		const struct carry c = {find_offered(tx, offer), offer->own_path, offer->to,
+	sw_automsg Pb__CarryList *offers = msg_new(&pb__carry_list__descriptor);
+
+	/* Only a generation from before format 0.6 has offers of its own. */
+	for (size_t i = 0; i < last->n_left_behind; i++)
+		msg_add(&offers->items, &offers->n_items, msg_clone(&last->left_behind[i]->base));
+	add_recorded_offers(r->tx, last, offers);
+	if (offers->n_items > CARRIES_MAX)
+		return refuse_too_many(offers->n_items, err);
+	for (size_t i = 0; i < offers->n_items; i++) {
+		const Pb__Carry *offer = offers->items[i];
+		const struct carry c = {find_offered(r->tx, offer), offer->own_path, offer->to,
 					offer->service_id, offer->slot};
 
-		if (c.from != NULL && begin_in_deploy(tx, &c, reply, err) != 0)
+		if (c.from == NULL || has_got_other_files(r->tx, c.to, last->created_ms))
+			continue;
+		if (begin_in_deploy(r, &c, reply, err) != 0)
 			return err->code;
 	}
 	return 0;
@@ -171,8 +233,7 @@ int carry_plan_losses(struct data_review *r, uint64_t stack_id, Pb__StackApplyRe
 			    0)
 			return err->code;
 	/* With pairs of its own, the option is about those. The last deploy may have meant to start empty. */
-	if (reply->carries->n_items == 0 && last != NULL &&
-	    carry_offers(r->tx, last, reply, err) != 0)
+	if (reply->carries->n_items == 0 && last != NULL && carry_offers(r, last, reply, err) != 0)
 		return err->code;
 	if (reply->carries->n_items == 0)
 		plan_warn_about_command(
@@ -183,23 +244,21 @@ int carry_plan_losses(struct data_review *r, uint64_t stack_id, Pb__StackApplyRe
 	return 0;
 }
 
-Pb__CarryList *carry_plan_list_offers(const struct data_review *r)
+Pb__CarryList *carry_plan_record_offers(const struct data_review *r, uint64_t generation)
 {
 	Pb__CarryList *offers = msg_new(&pb__carry_list__descriptor);
+	bool has_history = store_has_feature(store_tx_get_store(r->tx), FEATURE_DATA_HISTORY);
 
 	for (size_t i = 0; i < r->losses.n; i++) {
 		const struct loss *l = &r->losses.items[i];
 
 		if (!loss_is_for_carry_data(l) || !l->can_carry || l->has_rival || l->is_carried)
 			continue;
-		Pb__Carry *c = msg_new(&pb__carry__descriptor);
-
-		msg_set_str(&c->from, l->from);
-		msg_set_str(&c->to, l->to);
-		msg_set_str(&c->own_path, l->place->own_path);
-		c->service_id = l->heir_id;
-		c->slot = l->place->slot;
-		msg_add(&offers->items, &offers->n_items, c);
+		if (has_history)
+			left_behind_note_offer(r->tx, l, generation);
+		else
+			msg_add(&offers->items, &offers->n_items,
+				make_offer(l->from, l->to, l->place, l->heir_id));
 	}
 	return offers;
 }
@@ -404,14 +463,12 @@ static const struct loss *find_losses(struct data_review *r, const char *from, b
 static void warn_of_repeat(const char *from_name, Pb__StackApplyReply *reply)
 {
 	sw_autofree char *from = member_display_name(from_name);
-	sw_autofree char *command = tie_command("carry", from_name);
 
 	plan_warn_about_command(
 		reply,
 		"--carry: nothing is copied from %s, because no service leaves it "
-		"behind. It may have been carried already. To replace a volume's files "
-		"with it all the same, run: %s VOLUME",
-		from, command);
+		"behind. It may have been carried already, or dismissed. Leave the option out",
+		from);
 }
 
 static int carry_pair(struct data_review *r, const Pb__CarryPair *pair, Pb__StackApplyReply *reply,
@@ -450,7 +507,7 @@ static int carry_pair(struct data_review *r, const Pb__CarryPair *pair, Pb__Stac
 	if (loss != NULL)
 		named.carry.own_path = loss->place->own_path;
 	find_losses(r, name, /* is_carried */ true);
-	return begin_in_deploy(r->tx, &named.carry, reply, err);
+	return begin_in_deploy(r, &named.carry, reply, err);
 }
 
 int carry_plan_pairs(struct data_review *r, Pb__StackApplyReply *reply, struct sw_error *err)
@@ -469,22 +526,6 @@ int carry_plan_pairs(struct data_review *r, Pb__StackApplyReply *reply, struct s
 
 /* ---- volume carry ---- */
 
-/* Otherwise a later --carry-data would put the old files over what has been written since. */
-static void withdraw_offers(struct store_tx *tx, uint64_t stack_id, const char *to)
-{
-	const Pb__StackGeneration *last = find_last_deploy(store_tx_get_store(tx), stack_id);
-
-	if (last == NULL || last->n_left_behind == 0)
-		return;
-	Pb__StackGeneration *g = store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION, last->id);
-
-	for (size_t i = g->n_left_behind; i-- > 0;)
-		if (sw_streq(g->left_behind[i]->to, to)) {
-			msg_free(&g->left_behind[i]->base);
-			g->left_behind[i] = g->left_behind[--g->n_left_behind];
-		}
-}
-
 int carry_plan_request(struct store_tx *tx, const Pb__VolumeCarryRequest *request,
 		       Pb__VolumeCarryReply *reply, struct sw_error *err)
 {
@@ -496,10 +537,13 @@ int carry_plan_request(struct store_tx *tx, const Pb__VolumeCarryRequest *reques
 		return err->code;
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, named.carry.service_id);
 
-	SW_ASSERT(named.to != NULL);
-
-	withdraw_offers(tx, s->stack_id, named.to);
 	reply->group_id = out.group_id;
 	reply->stack_id = s->stack_id;
+	const Pb__DataChange *entry = history_find_new(tx);
+
+	if (entry != NULL) {
+		msg_set_str(&reply->project, entry->project);
+		reply->change = entry->number;
+	}
 	return 0;
 }

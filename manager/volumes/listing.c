@@ -4,8 +4,12 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/history.h"
+#include "manager/data/left_behind.h"
+#include "manager/volumes/leftovers.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/two_sets.h"
 #include "proto/container.h"
 #include "proto/held_data.h"
 #include "proto/project_mount.h"
@@ -145,14 +149,37 @@ bool listing_copy_belongs_to(const struct store *s, const Pb__VolumeCopy *c, con
 			 stack_name));
 }
 
-void listing_add_stack(const struct store *s, const char *stack, Pb__DataListReply *reply)
+/* After a project's rename, or `down -v`, only these records say whose the data is. */
+static bool was_set_aside_by(const struct store *s, const Pb__VolumeCopy *c, const char *stack)
 {
+	const Pb__DataChange *maker =
+		member_kept_suffix(c->name) != NULL ? history_find_maker(s, c) : NULL;
+
+	return (maker != NULL && sw_streq(maker->project, stack)) ||
+	       (c->hidden_from != NULL && sw_streq(c->hidden_from->stack, stack));
+}
+
+void listing_add_stack(const struct store *s, const char *stack, int64_t now_ms,
+		       Pb__DataListReply *reply)
+{
+	struct store_tx *unchanged = store_tx_new(s, now_ms);
 	struct store_iter it = {0};
 
-	for (const Pb__VolumeCopy *c;
-	     (c = (const Pb__VolumeCopy *)store_next(s, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;)
-		if (!c->unchanged && listing_copy_belongs_to(s, c, stack))
-			add_copy(s, c, reply);
+	for (const Pb__VolumeCopy *c; (c = (const Pb__VolumeCopy *)store_next(
+					       s, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;) {
+		bool is_hidden = left_behind_is_hidden(unchanged, c);
+
+		if (is_hidden && sw_streq(c->hidden_from->stack, stack))
+			msg_add(&reply->two_sets, &reply->n_two_sets,
+				two_sets_describe(unchanged, c));
+		if (c->unchanged ||
+		    !(listing_copy_belongs_to(s, c, stack) || was_set_aside_by(s, c, stack)))
+			continue;
+		Pb__DataItem *item = add_copy(s, c, reply);
+
+		item->leftover = leftover_describe(s, c, stack, /* is_mounted */ item->n_users > 0);
+	}
+	store_tx_free(unchanged);
 }
 
 /* ---- a node's data ---- */

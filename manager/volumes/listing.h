@@ -4,7 +4,8 @@
 #include "manager/sched/sched.h"
 
 /** Also works while the stack is down, for its directories and the volumes that it declared. */
-void listing_add_stack(const struct store *s, const char *stack, Pb__DataListReply *reply);
+void listing_add_stack(const struct store *s, const char *stack, int64_t now_ms,
+		       Pb__DataListReply *reply);
 /** Sets each item's fate by trying its move in a transaction that is then dropped. */
 void listing_add_node(const struct store *s, const struct sched *sched, uint64_t node_id,
 		      bool leave_other_data, int64_t now_ms, Pb__DataListReply *reply);

@@ -11,6 +11,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/sched/holders.h"
+#include "manager/volumes/project_data.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/sync.h"
 
@@ -135,14 +136,21 @@ static void choose_origins(struct group_view *v)
 }
 
 /* All members get the same epoch, so that what one command replaces is kept under one suffix. */
-static void begin_epoch(Pb__VolumeGroup *g)
+static uint64_t choose_next_epoch(const Pb__VolumeGroup *g)
 {
 	uint64_t latest = g->newer != NULL ? g->newer->epoch : 0;
 
 	for (size_t i = 0; i < g->n_members; i++)
 		latest = g->members[i]->epoch > latest ? g->members[i]->epoch : latest;
+	return latest + 1;
+}
+
+static void begin_epoch(Pb__VolumeGroup *g)
+{
+	uint64_t epoch = choose_next_epoch(g);
+
 	for (size_t i = 0; i < g->n_members; i++) {
-		g->members[i]->epoch = latest + 1;
+		g->members[i]->epoch = epoch;
 		g->members[i]->is_established = g->members[i]->is_new = false;
 		msg_set_str(&g->members[i]->restored_from, "");
 		g->members[i]->series = g->members[i]->restored_series ?: g->members[i]->series;
@@ -182,6 +190,31 @@ static const char *action_of(const Pb__VolumeGroup *g)
 	return g->operation->is_adoption ? "adopt" : "promote";
 }
 
+/* A move and a synchronous standby's takeover keep the very same files, and so make no entry. */
+static void record_in_history(struct group_view *v)
+{
+	const Pb__VolumeGroup *g = v->g;
+	const Pb__GroupOperation *op = g->operation;
+	struct history_change change = {op->project, PB__DATA_CHANGE_KIND__CHANGE_PROMOTE, op->id,
+					op->actor};
+
+	if (g->state == PB__GROUP_STATE__GROUP_CLOSING || op->is_takeover)
+		return;
+	if (group_is_restoring(g))
+		change.kind = PB__DATA_CHANGE_KIND__CHANGE_RESTORE;
+	else if (op->is_adoption)
+		change.kind = PB__DATA_CHANGE_KIND__CHANGE_ADOPT;
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__GroupMember *m = g->members[i];
+		bool stays =
+			m->origin == PB__ORIGIN__ORIGIN_FOUND && op->target_id == g->primary_id;
+
+		if (!stays)
+			project_record_replacement(v->tx, change, m, g->primary_id,
+						   choose_next_epoch(g));
+	}
+}
+
 void operation_switch_primary(struct group_view *v)
 {
 	Pb__VolumeGroup *g = v->g;
@@ -208,6 +241,7 @@ void operation_switch_primary(struct group_view *v)
 					group_primary_report(g)->is_serving &&
 					group_is_established(g));
 	choose_origins(v);
+	record_in_history(v);
 	if (m != NULL && !op->uses_disk) {
 		m->is_standby = m->was_primary = false;
 		m->instant_ms = m->expires_ms = m->handed_over_ms = 0;

@@ -5,6 +5,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/places.h"
 #include "manager/volumes/requests.h"
+#include "proto/project_mount.h"
 
 enum { SLOTS_MAX = 1000 };
 
@@ -227,6 +228,26 @@ Pb__BackupItem *project_describe_data(const struct store_tx *tx, const char *nam
 	if (ret_stack != NULL)
 		*ret_stack = stack;
 	return item;
+}
+
+void project_record_replacement(struct store_tx *tx, struct history_change change,
+				const Pb__GroupMember *m, uint64_t node_id, uint64_t next_epoch)
+{
+	const char *stack;
+	sw_automsg Pb__BackupItem *item = project_describe_data(tx, m->name, &stack);
+	const char *in_projects = sw_skip_prefix(m->name, PROJECTS_DIR "/") ?: "";
+	sw_autofree char *owner =
+		*stack != 0 ? sw_strdup(stack) : sw_strndup(in_projects, strcspn(in_projects, "/"));
+	Pb__ReplacedData piece = PB__REPLACED_DATA__INIT;
+
+	if (*change.project == 0)
+		change.project = owner;
+	piece.name = m->name;
+	piece.node_id = node_id;
+	piece.series = member_series(m);
+	piece.image_line = item->image;
+	piece.epoch = next_epoch;
+	history_add(tx, &change, &piece);
 }
 
 /* ---- policies ---- */

@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/history.h"
 #include "manager/store/features.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_backup.h"
@@ -32,8 +33,11 @@ static void record_kept(struct store_tx *tx, const Pb__VolumeGroup *g, const Pb_
 		    copies_find(tx, name, r->node_id) != NULL)
 			continue;
 		*suffix = 0;
-		if (group_find_member(g, name) == NULL)
+		const Pb__GroupMember *m = group_find_member(g, name);
+
+		if (m == NULL)
 			continue;
+		history_note_kept(tx, r->node_id, m, r->kept[i]);
 		copies_record_unused(tx, r->kept[i], r->node_id);
 		row_add_event(tx, g, "keep", "%s keeps the replaced data as %s",
 			      row_node_name(store_tx_get_store(tx), r->node_id), shown);

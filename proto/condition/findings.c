@@ -8,6 +8,7 @@
 #include "proto/condition/progress.h"
 #include "proto/condition/sentences.h"
 #include "proto/container.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>
@@ -173,6 +174,32 @@ static bool has_logs(const Pb__Task *t)
 	       t->state != PB__TASK_STATE__TASK_REJECTED;
 }
 
+bool update_changes_data(const Pb__Service *s)
+{
+	if (s->prev_spec == NULL || s->prev_spec->task == NULL || s->spec->task == NULL)
+		return false;
+	const Pb__Task first_slot = {.slot = 1};
+	sw_auto(ties) struct ties before = ties_of_task(s, s->prev_spec->task, &first_slot);
+	sw_auto(ties) struct ties now = ties_of_task(s, s->spec->task, &first_slot);
+
+	for (const struct tie *tie = now.items; tie != NULL && tie < now.items + now.n; tie++)
+		if (tie->hold != HOLD_NONE && ties_find(&before, tie->name) == NULL)
+			return true;
+	return false;
+}
+
+void problem_look_before_rollback(Pb__Problem *p, const Pb__Service *s)
+{
+	if (strstr(p->command, " rollback ") == NULL)
+		return;
+	problem_add_choice(p,
+			   "To go back, without what this version has written to its new volumes",
+			   sw_strdup(p->command));
+	problem_set_next_step(p, stack_of(s) != NULL
+					 ? sw_asprintf("swarmctl stack data %s", stack_of(s))
+					 : sw_strdup("swarmctl volume ls"));
+}
+
 /* Returns NULL if the usual step of the finding's row is the best. */
 static char *find_better_step(const struct condition *c, const struct finding *f)
 {
@@ -209,6 +236,8 @@ static Pb__Problem *new_problem(const struct condition *c, const struct finding 
 
 	if (better_step != NULL)
 		problem_set_next_step(p, better_step);
+	if (f->kind == FINDING_UPDATE_PAUSED && update_changes_data(s))
+		problem_look_before_rollback(p, s);
 	return p;
 }
 

@@ -28,3 +28,8 @@ struct finding_hints {
 /** Describes the finding for operators. The caller frees the result. */
 Pb__Problem *finding_describe(const struct condition *c, const struct finding *f,
 			      const struct finding_hints *hints);
+
+/** Whether the service mounts data that its previous version did not, and a rollback would hide. */
+bool update_changes_data(const Pb__Service *s);
+/** If the problem's next step is a rollback, makes that a choice, and a look at the data the next step. */
+void problem_look_before_rollback(Pb__Problem *p, const Pb__Service *s);

@@ -169,12 +169,21 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 						 "dismiss the entry, which deletes nothing."},
 	[PROBLEM_DATA_HIDDEN] = {"data-hidden", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
 				 .title = "{SERVICE} left data behind in {VOLUME}",
-				 .next_step = "swarmctl volume forget {VOLUME}",
+				 .next_step = "swarmctl stack data {PROJECT}",
 				 .cause = "A deploy gave a mount another source, so the service no "
 					  "longer sees its earlier files.",
-				 .remedy = "Bring the files back with \"swarmctl volume carry\", "
-					   "or dismiss the entry.",
+				 .remedy = "Compare the two sets of data, and take one of the "
+					   "choices that are listed.",
 				 .is_told_by_deploy = true},
+	[PROBLEM_DATA_UNUSED] =
+		{"data-unused", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
+		 .title = "{SERVICE} does not use the earlier data in {VOLUME}",
+		 .next_step = "swarmctl stack data {PROJECT}",
+		 .cause = "Data has lost its last user, but may not be missed: another program has "
+			  "taken its service's place, or its successor has newer files.",
+		 .remedy = "Compare the two sets of data, and take one of the choices that are "
+			   "listed.",
+		 .is_remark = true, .is_told_by_deploy = true},
 	[PROBLEM_DATA_RIVAL] = {"data-rival", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
 				.title = "{SERVICE} has other data",
 				.next_step = "swarmctl explain {SERVICE}",

@@ -211,3 +211,18 @@ void problem_set_next_step(Pb__Problem *p, char *owned_command)
 	free(p->command);
 	p->command = owned_command;
 }
+
+Pb__Choice *choice_new(const char *label, char *owned_command)
+{
+	Pb__Choice *choice = msg_new(&pb__choice__descriptor);
+
+	msg_set_str(&choice->label, label);
+	if (owned_command != NULL)
+		choice->command = owned_command;
+	return choice;
+}
+
+void problem_add_choice(Pb__Problem *p, const char *label, char *owned_command)
+{
+	msg_add(&p->choices, &p->n_choices, choice_new(label, owned_command));
+}

@@ -37,6 +37,7 @@ enum problem_id {
 	PROBLEM_PORT_KEPT,
 	PROBLEM_DATA_LEFT_ON_NODE,
 	PROBLEM_DATA_HIDDEN,
+	PROBLEM_DATA_UNUSED,
 	PROBLEM_DATA_RIVAL,
 	PROBLEM_VOLUME_WENT_BACK,
 	PROBLEM_VOLUME_NEWER_ELSEWHERE,
@@ -163,6 +164,11 @@ void problem_make_plural(Pb__Problem *p, const struct problem_row *row, const ch
 void problem_count_more_nodes(Pb__Problem *p, size_t n_more);
 /** Replaces the row's usual next step by one that suits the situation better. */
 void problem_set_next_step(Pb__Problem *p, char *owned_command);
+
+/** `owned_command` is NULL if no single command does what the label says. The caller frees the result. */
+Pb__Choice *choice_new(const char *label, char *owned_command);
+/** Adds a way to go on that only the operator can choose, because it replaces, hides or gives up data. */
+void problem_add_choice(Pb__Problem *p, const char *label, char *owned_command);
 
 /** Iterates over both tables. Pass NULL to begin; NULL is returned at the end. */
 const struct problem_row *problem_next_row(const struct problem_row *previous);

@@ -11,6 +11,7 @@ const char *risk_code(Pb__RiskKind kind)
 		[PB__RISK_KIND__RISK_MAJOR_VERSION] = "major-version",
 		[PB__RISK_KIND__RISK_MISSING_FILE] = "missing-file",
 		[PB__RISK_KIND__RISK_NEWER_BACKUP] = "newer-backup",
+		[PB__RISK_KIND__RISK_REPLACES_DATA] = "replaces-data",
 	};
 
 	/* A later release may know more kinds. */

@@ -1,0 +1,236 @@
+#include "manager/data/history.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/store/features.h"
+#include "proto/msg.h"
+
+#include <inttypes.h>
+
+#define DAY_MS (24 * 3600 * INT64_C(1000))
+
+static const Pb__DataChange *next_entry(const struct store *s, struct store_iter *it)
+{
+	return (const Pb__DataChange *)store_next(s, PB__KIND__KIND_DATA_CHANGE, it);
+}
+
+/* Two transactions that give out the same number create the same object, so only one is applied. */
+static uint64_t id_of(const char *project, uint64_t number)
+{
+	sw_autofree char *text = sw_asprintf("d%" PRIu64 " %s", number, project);
+
+	return sw_hash_str(text) ?: 1;
+}
+
+static const Pb__DataChange *get_entry(const struct store_tx *tx, const char *project,
+				       uint64_t number)
+{
+	return store_tx_get(tx, PB__KIND__KIND_DATA_CHANGE, id_of(project, number));
+}
+
+static uint64_t find_last_number(const struct store *s, const char *project)
+{
+	struct store_iter it = {0};
+	uint64_t last = 0;
+
+	for (const Pb__DataChange *e; (e = next_entry(s, &it)) != NULL;)
+		if (e->number > last && sw_streq(e->project, project))
+			last = e->number;
+	return last;
+}
+
+/* ---- writing ---- */
+
+/* The store still has what ran before the transaction. */
+static void note_what_ran(const struct store *s, Pb__DataChange *e)
+{
+	const Pb__Stack *stack =
+		(const Pb__Stack *)store_find_by_name(s, PB__KIND__KIND_STACK, e->project);
+	struct store_iter it = {0};
+
+	if (stack == NULL || stack->removing)
+		return;
+	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack->id, &it)) != NULL;)
+		if (g->generation == stack->generation)
+			e->generation_id = g->id;
+	if (stack->digest.len > 0)
+		e->release = sw_hex(stack->digest.data, stack->digest.len,
+				    sw_alloc(2 * stack->digest.len + 1));
+}
+
+static Pb__DataChange *create_entry(struct store_tx *tx, const struct history_change *change,
+				    uint64_t number)
+{
+	Pb__DataChange *e = msg_new(&pb__data_change__descriptor);
+
+	e->id = id_of(change->project, number);
+	e->number = number;
+	e->kind = change->kind;
+	e->operation_id = change->operation_id;
+	msg_set_str(&e->project, change->project);
+	msg_set_str(&e->actor, change->actor);
+	note_what_ran(store_tx_get_store(tx), e);
+	const Pb__DataChange *oldest =
+		number > HISTORY_ENTRIES_MAX
+			? get_entry(tx, change->project, number - HISTORY_ENTRIES_MAX)
+			: NULL;
+
+	if (oldest != NULL)
+		store_tx_remove(tx, PB__KIND__KIND_DATA_CHANGE, oldest->id);
+	return store_tx_create(tx, PB__KIND__KIND_DATA_CHANGE, e);
+}
+
+static Pb__DataChange *need_entry(struct store_tx *tx, const struct history_change *change)
+{
+	uint64_t number = find_last_number(store_tx_get_store(tx), change->project) + 1;
+
+	/* These are the entries that the transaction has created. */
+	for (const Pb__DataChange *e; (e = get_entry(tx, change->project, number)) != NULL;
+	     number++)
+		if (e->kind == change->kind && e->operation_id == change->operation_id)
+			return store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE, e->id);
+	return create_entry(tx, change, number);
+}
+
+void history_add(struct store_tx *tx, const struct history_change *change,
+		 const Pb__ReplacedData *piece)
+{
+	SW_ASSERT(change->kind != PB__DATA_CHANGE_KIND__CHANGE_NONE);
+	if (!store_has_feature(store_tx_get_store(tx), FEATURE_DATA_HISTORY))
+		return;
+	Pb__DataChange *e = need_entry(tx, change);
+
+	if (e->n_pieces < HISTORY_PIECES_MAX)
+		msg_add(&e->pieces, &e->n_pieces, msg_clone(&piece->base));
+	else
+		e->lacks_pieces = true;
+}
+
+static bool awaits_kept_name(const Pb__ReplacedData *piece, uint64_t node_id,
+			     const Pb__GroupMember *m)
+{
+	return *piece->kept == 0 && piece->node_id == node_id && piece->epoch == m->epoch &&
+	       sw_streq(piece->name, m->name);
+}
+
+void history_note_kept(struct store_tx *tx, uint64_t node_id, const Pb__GroupMember *m,
+		       const char *kept)
+{
+	const Pb__DataChange *latest = NULL;
+	struct store_iter it = {0};
+	size_t index = 0;
+
+	/* A volume that is deleted and made anew goes through the same epochs again. */
+	for (const Pb__DataChange *e; (e = next_entry(store_tx_get_store(tx), &it)) != NULL;)
+		for (size_t i = 0; i < e->n_pieces; i++) {
+			bool is_later = latest == NULL || e->created_ms > latest->created_ms;
+
+			if (is_later && awaits_kept_name(e->pieces[i], node_id, m)) {
+				latest = e;
+				index = i;
+			}
+		}
+	if (latest == NULL || store_tx_get(tx, PB__KIND__KIND_DATA_CHANGE, latest->id) == NULL)
+		return;
+	Pb__DataChange *edited = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE, latest->id);
+
+	/* The live copy is put aside before any mirror. */
+	if (*edited->pieces[index]->kept == 0)
+		msg_set_str(&edited->pieces[index]->kept, kept);
+}
+
+static void set_stackless_ms(struct store_tx *tx, const Pb__DataChange *e, int64_t ms)
+{
+	Pb__DataChange *edited = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE, e->id);
+
+	edited->stackless_ms = ms;
+}
+
+void history_expire(struct store_tx *tx)
+{
+	const struct store *s = store_tx_get_store(tx);
+	int64_t now_ms = store_tx_now(tx);
+	struct store_iter it = {0};
+
+	for (const Pb__DataChange *e; (e = next_entry(s, &it)) != NULL;) {
+		bool has_stack = store_find_by_name(s, PB__KIND__KIND_STACK, e->project) != NULL;
+
+		if (store_tx_changes_object(tx, PB__KIND__KIND_DATA_CHANGE, e->id))
+			continue;
+		if (has_stack != (e->stackless_ms == 0))
+			set_stackless_ms(tx, e, has_stack ? 0 : now_ms);
+		else if (!has_stack && now_ms - e->stackless_ms > HISTORY_STACKLESS_DAYS * DAY_MS)
+			store_tx_remove(tx, PB__KIND__KIND_DATA_CHANGE, e->id);
+	}
+}
+
+/* ---- reading ---- */
+
+const Pb__DataChange *history_find_new(const struct store_tx *tx)
+{
+	struct store_iter it = {0};
+
+	for (struct store_change c; store_tx_next_change(tx, PB__KIND__KIND_DATA_CHANGE, &it, &c);)
+		if (c.old == NULL)
+			return (const Pb__DataChange *)c.new;
+	return NULL;
+}
+
+const Pb__DataChange *history_find_maker(const struct store *s, const Pb__VolumeCopy *kept)
+{
+	const Pb__DataChange *latest = NULL;
+	struct store_iter it = {0};
+
+	for (const Pb__DataChange *e; (e = next_entry(s, &it)) != NULL;) {
+		/* The name can recur, once that entry's data has been put back or deleted. */
+		bool is_outdated = e->updated_ms < kept->created_ms ||
+				   (latest != NULL && e->created_ms < latest->created_ms);
+
+		for (size_t i = 0; !is_outdated && i < e->n_pieces; i++)
+			if (e->pieces[i]->node_id == kept->node_id &&
+			    sw_streq(e->pieces[i]->kept, kept->name))
+				latest = e;
+	}
+	return latest;
+}
+
+bool history_has_replaced(const struct store *s, const char *name, int64_t since_ms)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__DataChange *e; (e = next_entry(s, &it)) != NULL;)
+		for (size_t i = 0; e->created_ms >= since_ms && i < e->n_pieces; i++)
+			if (e->lacks_pieces || sw_streq(e->pieces[i]->name, name))
+				return true;
+	return false;
+}
+
+bool history_pins_generation(const struct store *s, const char *project, uint64_t generation_id)
+{
+	uint64_t last = find_last_number(s, project);
+
+	for (uint64_t n = last; n > 0 && n + HISTORY_PINNING_ENTRIES > last; n--) {
+		const Pb__DataChange *e = (const Pb__DataChange *)store_get(
+			s, PB__KIND__KIND_DATA_CHANGE, id_of(project, n));
+
+		if (e != NULL && e->generation_id == generation_id)
+			return true;
+	}
+	return false;
+}
+
+const char *history_describe_kind(Pb__DataChangeKind kind)
+{
+	static const char *const nouns[] = {
+		[PB__DATA_CHANGE_KIND__CHANGE_NONE] = "a change",
+		[PB__DATA_CHANGE_KIND__CHANGE_CARRY] = "a carry",
+		[PB__DATA_CHANGE_KIND__CHANGE_RESTORE] = "a restore",
+		[PB__DATA_CHANGE_KIND__CHANGE_PROMOTE] = "a promotion",
+		[PB__DATA_CHANGE_KIND__CHANGE_ADOPT] = "an adoption",
+		[PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER] = "a take-over",
+	};
+
+	/* A later release may know more kinds. */
+	return nouns[(size_t)kind < SW_COUNT(nouns) ? kind : PB__DATA_CHANGE_KIND__CHANGE_NONE];
+}

@@ -1,0 +1,40 @@
+/**
+ * A project's history of data: one entry for each command that gave its data other files, with what
+ * that replaced (docs/protocols/history.md).
+ */
+#pragma once
+
+#include "manager/store/tx.h"
+
+enum { HISTORY_ENTRIES_MAX = 50, HISTORY_PIECES_MAX = 256 };
+enum { HISTORY_PINNING_ENTRIES = 10, HISTORY_STACKLESS_DAYS = 90 };
+
+struct history_change {
+	const char *project; /* "" for data outside projects */
+	Pb__DataChangeKind kind;
+	uint64_t operation_id; /* 0 for a carry */
+	const char *actor;     /* "" if the transaction is an operator's, which gets one later */
+};
+
+/**
+ * Adds a piece to the change's entry. All pieces that one transaction adds for an equal change share
+ * an entry. Does nothing while the cluster's format has no history.
+ */
+void history_add(struct store_tx *tx, const struct history_change *change,
+		 const Pb__ReplacedData *piece);
+/** Notes the name under which a node keeps what the member's present epoch has replaced. */
+void history_note_kept(struct store_tx *tx, uint64_t node_id, const Pb__GroupMember *m,
+		       const char *kept);
+/** For the leader's pass: ends the entries of projects that have long had no stack. It reads them all. */
+void history_expire(struct store_tx *tx);
+
+/** Returns an entry that the transaction creates, or NULL. */
+const Pb__DataChange *history_find_new(const struct store_tx *tx);
+/** Returns the entry that has made this kept data, or NULL. */
+const Pb__DataChange *history_find_maker(const struct store *s, const Pb__VolumeCopy *kept);
+/** Whether an entry of that time or later has given the data other files. */
+bool history_has_replaced(const struct store *s, const char *name, int64_t since_ms);
+/** Whether one of the project's last entries needs the generation. */
+bool history_pins_generation(const struct store *s, const char *project, uint64_t generation_id);
+/** Returns a noun with its article, such as "a restore". */
+const char *history_describe_kind(Pb__DataChangeKind kind);
