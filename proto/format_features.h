@@ -61,6 +61,8 @@ enum format_feature {
 	FEATURE_OWN_RETENTION = FORMAT_VERSION(0, 6),    /* each volume's policy; extra backups */
 	FEATURE_STORED_GUARDS = FORMAT_VERSION(0, 6),    /* a generation has its files and refusal */
 	FEATURE_UNANSWERED_STOP = FORMAT_VERSION(0, 6),
+	FEATURE_LASTING_GUARDS = FORMAT_VERSION(0, 6), /* outlast `run` and partial deploys */
+	FEATURE_WRITTEN_IMAGE_LINES = FORMAT_VERSION(0, 6),
 };
 
 static inline bool format_has(uint32_t format, enum format_feature feature)

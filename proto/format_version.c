@@ -182,6 +182,11 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 6), &pb__group_member__descriptor, "is_spared"},
 	{FORMAT_VERSION(0, 6), &pb__group_operation__descriptor, "own_paths"},
 	{FORMAT_VERSION(0, 6), &pb__project_point__descriptor, "unsaved"},
+	{FORMAT_VERSION(0, 6), &pb__image_line__descriptor, NULL},
+	{FORMAT_VERSION(0, 6), &pb__stack__descriptor, "is_incomplete"},
+	{FORMAT_VERSION(0, 6), &pb__data_place__descriptor, "written_line"},
+	{FORMAT_VERSION(0, 6), &pb__data_place__descriptor, "later_stack"},
+	{FORMAT_VERSION(0, 6), &pb__volume_copy__descriptor, "last_user_is_one_off"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 7), &pb__cluster__descriptor, "placement"},
 #endif
