@@ -44,7 +44,9 @@ static struct retention retention_of(const Pb__BackupPolicy *p)
 		p->keep_last,
 		{p->keep_hourly, p->keep_daily, p->keep_weekly, p->keep_monthly, p->keep_yearly}};
 	/* "daily" keeps a day's last run, which would replace a good backup with a mistake's. */
-	const struct retention usual = {.n_periods = {[DAILY] = 7, [WEEKLY] = 4, [MONTHLY] = 6},
+	const struct retention usual = {.n_periods = {[DAILY] = USUAL_KEEP_DAILY,
+						      [WEEKLY] = USUAL_KEEP_WEEKLY,
+						      [MONTHLY] = USUAL_KEEP_MONTHLY},
 					.keeps_last_day = true};
 	bool is_given = given.n_last != 0;
 

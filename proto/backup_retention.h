@@ -7,6 +7,9 @@
 
 #include "proto/backup_history.h"
 
+/** A policy without any number keeps these, and all backups of the last day. */
+enum { USUAL_KEEP_DAILY = 7, USUAL_KEEP_WEEKLY = 4, USUAL_KEEP_MONTHLY = 6 };
+
 /** The policies that are in force for one target. Whatever they don't name keeps its snapshots. */
 struct retention_terms {
 	const char *origin; /* only this cluster's snapshots may go */

@@ -15,6 +15,7 @@ struct chooser {
 	struct backup_wish wish;
 	struct restore_table *table;
 	int64_t until_ms; /* for the data that does not come from the main snapshot */
+	const Pb__BackupSnapshot *before_down; /* or NULL */
 };
 
 static size_t index_of(const Pb__StackBackupsReply *list, const Pb__BackupSnapshot *s)
@@ -114,6 +115,13 @@ static struct restore_row *find_row_by_name(const struct restore_table *t,
 	return NULL;
 }
 
+static bool is_at_place_of(const struct restore_table *t, const struct restore_row *row,
+			   const Pb__BackupItem *item)
+{
+	return (t->follows_places || !row->is_present) &&
+	       backup_items_share_a_place(&row->data, item);
+}
+
 /* Data that the project no longer has under its name goes to whatever is mounted in its place. */
 static const Pb__BackupItem *find_among(const struct restore_table *t,
 					const struct restore_row *row, Pb__BackupItem *const *items,
@@ -123,8 +131,7 @@ static const Pb__BackupItem *find_among(const struct restore_table *t,
 		if (backup_items_match(&row->data, items[i]))
 			return items[i];
 	for (size_t i = 0; match == BY_NAME_OR_PLACE && i < n; i++)
-		if (backup_items_share_a_place(&row->data, items[i]) &&
-		    find_row_by_name(t, items[i]) == NULL)
+		if (is_at_place_of(t, row, items[i]) && find_row_by_name(t, items[i]) == NULL)
 			return items[i];
 	return NULL;
 }
@@ -204,7 +211,7 @@ static bool has_row_for(const struct restore_table *t, const Pb__BackupSnapshot 
 	if (find_row_by_name(t, item) != NULL)
 		return true;
 	for (size_t i = 0; i < t->n_rows; i++)
-		if (backup_items_share_a_place(&t->rows[i].data, item) &&
+		if (is_at_place_of(t, &t->rows[i], item) &&
 		    find_member(t, &t->rows[i], s, BY_NAME) == NULL)
 			return true;
 	return false;
@@ -259,12 +266,29 @@ static void add_data_of_later_backups(const struct chooser *c)
 	}
 }
 
+/*
+ * A backup of a project that is down knows only the data that is left, which after `down -v` is its
+ * folders. Returns the last one from when the project ran, or NULL if the main one is that.
+ */
+static const Pb__BackupSnapshot *find_backup_before_down(const struct chooser *c)
+{
+	const Pb__BackupSnapshot *main = c->table->main;
+
+	if (!is_project_backup(c, main) || *main->point->release != 0 || c->wish.snapshot != NULL)
+		return NULL;
+	for (size_t i = index_of(c->list, main); i-- > 0;) {
+		const Pb__BackupSnapshot *s = c->list->snapshots[i];
+
+		if (is_project_backup(c, s) && is_of_same_history(c, s) && *s->point->release != 0)
+			return s;
+	}
+	return NULL;
+}
+
 static void list_rows(const struct chooser *c)
 {
 	struct restore_table *t = c->table;
 
-	add_present_data(t, c->list->data, c->list->n_data);
-	add_present_data(t, c->list->unsaved, c->list->n_unsaved);
 	if (!c->wish.is_project)
 		return;
 	if (c->list->n_data == 0)
@@ -273,6 +297,10 @@ static void list_rows(const struct chooser *c)
 		add_members(t, t->main);
 	if (is_project_backup(c, t->main))
 		add_other_mounts(t, t->main);
+	if (c->before_down != NULL) {
+		add_members(t, c->before_down);
+		add_other_mounts(t, c->before_down);
+	}
 }
 
 /* ---- choosing for a row ---- */
@@ -305,9 +333,27 @@ static void take_from(const struct chooser *c, struct restore_row *row, const Pb
 static void take_newest(const struct chooser *c, struct restore_row *row)
 {
 	/* What another volume has written in its place is a last resort. */
-	take_from(c, row,
-		  find_newest(c, row, c->until_ms, BY_NAME)
-			  ?: find_newest(c, row, c->until_ms, BY_NAME_OR_PLACE));
+	enum match match =
+		find_newest(c, row, c->until_ms, BY_NAME) != NULL ? BY_NAME : BY_NAME_OR_PLACE;
+	const Pb__BackupSnapshot *newest = find_newest(c, row, c->until_ms, match);
+	int64_t main_ms = c->table->main->time_ms;
+	const Pb__BackupSnapshot *before =
+		c->wish.snapshot != NULL ? find_newest(c, row, main_ms, match) : NULL;
+
+	/* Beside a snapshot that the user has named, the nearer one matches it better. */
+	bool is_earlier_nearer = newest != NULL && before != NULL &&
+				 main_ms - before->time_ms < newest->time_ms - main_ms;
+
+	take_from(c, row, is_earlier_nearer ? before : newest);
+}
+
+static bool was_deleted_while_down(const struct chooser *c, const struct restore_row *row)
+{
+	const Pb__BackupSnapshot *s = c->before_down;
+
+	return s != NULL &&
+	       (find_member(c->table, row, s, BY_NAME_OR_PLACE) != NULL ||
+		find_among(c->table, row, s->point->absent, s->point->n_absent, BY_NAME) != NULL);
 }
 
 static void choose_by_record(const struct chooser *c, struct restore_row *row, bool is_in_main)
@@ -328,7 +374,7 @@ static void choose_by_record(const struct chooser *c, struct restore_row *row, b
 		take_from(c, row, newest);
 	} else if (is_in_main) {
 		take_from(c, row, t->main);
-	} else if (row->absent != NULL) {
+	} else if (row->absent != NULL || was_deleted_while_down(c, row)) {
 		take_newest(c, row);
 	} else if (unsaved != NULL && unsaved->state == PB__MOUNT_STATE__MOUNT_AS_SENT) {
 		row->action = ROW_AS_SENT;
@@ -428,10 +474,15 @@ int restore_table_make(const Pb__StackBackupsReply *list, const struct backup_wi
 	*ret = (struct restore_table){list};
 	c.wish.target = wish->target ?: "the target";
 	c.wish.takes_any_origin = wish->is_project && wish->origin == NULL && is_one_history(list);
+	/* The leader looks for places only in the services that go on. */
+	ret->follows_places = *list->release != 0 && !wish->keeps_to_release;
+	add_present_data(ret, list->data, list->n_data);
+	add_present_data(ret, list->unsaved, list->n_unsaved);
 	if ((rc = pick_main(&c, err)) != 0)
 		return rc;
 	SW_ASSERT(ret->main != NULL);
 	c.until_ms = wish->snapshot != NULL ? ret->main->time_ms + SIBLING_RUN_MS : wish->until_ms;
+	c.before_down = find_backup_before_down(&c);
 	list_rows(&c);
 	for (size_t i = 0; i < ret->n_rows; i++)
 		choose_for_row(&c, &ret->rows[i]);
@@ -460,10 +511,26 @@ static bool outranks(const struct restore_row *row, const struct restore_row *ri
 	return row->chosen->time_ms >= rival->chosen->time_ms;
 }
 
+/* One project may know the data under a later name, and then restores the other's volume as that. */
+static bool has_renamed(const struct restore_row *row, const struct restore_row *former)
+{
+	bool are_both_restored = row->action == ROW_RESTORED && former->action == ROW_RESTORED;
+
+	return are_both_restored && row->is_present && !former->is_present &&
+	       sw_streq(row->saved.name, former->saved.name) &&
+	       row->chosen->time_ms > former->chosen->time_ms;
+}
+
+static bool are_about_same_data(const struct restore_row *a, const struct restore_row *b)
+{
+	return sw_streq(restore_row_name(a), restore_row_name(b)) || has_renamed(a, b) ||
+	       has_renamed(b, a);
+}
+
 static void settle_claim(struct restore_row *row, struct restore_row *rival)
 {
 	bool compete = row->action != ROW_CLAIMED && rival->action != ROW_CLAIMED &&
-		       sw_streq(restore_row_name(row), restore_row_name(rival));
+		       are_about_same_data(row, rival);
 
 	if (!compete)
 		return;
@@ -572,12 +639,23 @@ char *restore_row_display_name(const struct restore_row *row)
 	return backup_item_display_name(item_to_name(row));
 }
 
+/* An image that a project builds is named after the project, as in shop-web. */
+static bool is_same_built_image(const struct restore_row *row)
+{
+	const char *service = sw_skip_prefix(row->saved.image, row->chosen->project);
+	bool are_bare_names = strpbrk(row->saved.image, ":/") == NULL &&
+			      strpbrk(row->present_image, ":/") == NULL;
+
+	return are_bare_names && service != NULL && (*service == '-' || *service == '_') &&
+	       sw_ends_with(row->present_image, service);
+}
+
 bool restore_row_changes_image(const struct restore_row *row)
 {
 	bool are_both_known = *row->saved.image != 0 && *row->present_image != 0;
 
 	return row->action == ROW_RESTORED && are_both_known &&
-	       !sw_streq(row->saved.image, row->present_image);
+	       !sw_streq(row->saved.image, row->present_image) && !is_same_built_image(row);
 }
 
 bool restore_row_is_outdated(const struct restore_row *row)

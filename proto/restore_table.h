@@ -36,11 +36,13 @@ struct restore_row {
 struct restore_table {
 	const Pb__StackBackupsReply *list;
 	const Pb__BackupSnapshot *main; /* the project's backup, or else the latest of any data */
-	struct restore_row *rows;       /* sorted by name */
+	bool follows_places; /* present data gets what was at its place, whatever its name was */
+	struct restore_row *rows; /* sorted by name */
 	size_t n_rows, cap_rows;
 };
 
-/** `list` may have the snapshots of several targets. It must outlast the table. */
+/** `list` may have the snapshots of several targets. It must outlast the table. If it has none that fits,
+ * this returns SW_ENOTFOUND, and the table has the present data, but no `main`. */
 int restore_table_make(const Pb__StackBackupsReply *list, const struct backup_wish *wish,
 		       struct restore_table *ret, struct sw_error *err) SW_MUST_CHECK;
 void restore_table_fini(struct restore_table *t);

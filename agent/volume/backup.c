@@ -249,6 +249,15 @@ static char *find_why_apart(const struct backup_run *run)
 	return sw_strdup("the nodes did not all freeze their tasks within x-max-pause");
 }
 
+/* `down -v` may have deleted volumes of the group since the run began. */
+static void note_removed_members(const Pb__VolumeGroup *g, Pb__ProjectPoint *point)
+{
+	for (size_t i = 0; i < g->backup->n_items; i++)
+		if (group_find_member(g, g->backup->items[i]->name) == NULL)
+			msg_add(&point->absent, &point->n_absent,
+				msg_clone(&g->backup->items[i]->base));
+}
+
 static void describe_project(struct leader *l)
 {
 	const struct backup_run *run = l->part->run;
@@ -260,8 +269,10 @@ static void describe_project(struct leader *l)
 		const struct backup_part *part = &run->parts[i];
 
 		news->pause_ms = MAX(news->pause_ms, part->pause_ms);
-		if (is_saved(part))
+		if (is_saved(part)) {
+			note_removed_members(group_of(part), point);
 			continue;
+		}
 		Pb__PartFailure *failure = msg_new(&pb__part_failure__descriptor);
 		struct absent_group absent = {l->part->job->duties, run->group_ids[i], point};
 

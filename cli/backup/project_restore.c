@@ -241,7 +241,8 @@ static int ask(struct restoring *r, const struct doubts *d, struct sw_error *err
 
 static int settle_doubts(struct restoring *r, struct sw_error *err)
 {
-	struct doubts d = {.stop_scripts = r->plan->n_doubts > 0};
+	struct doubts d = {.stop_scripts = r->plan->n_doubts > 0,
+			   .concern_a_person = r->wish->new_name != NULL && replaces_data(r->plan)};
 
 	restore_table_take_plan(r->table, r->plan);
 	restore_report_print(r->out, &r->table, 1);

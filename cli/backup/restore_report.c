@@ -21,7 +21,7 @@ static json_t *describe_choice(const struct restore_row *row)
 {
 	if (row->action == ROW_STAYS)
 		return json_string("stays as it is");
-	if (row->action == ROW_AS_SENT && *row->saved.name == '/')
+	if (row->action != ROW_RESTORED && *row->data.name == '/')
 		return json_string("as the project sends it");
 	if (row->action != ROW_RESTORED)
 		return json_string("starts empty");

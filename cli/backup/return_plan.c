@@ -128,6 +128,14 @@ struct project_return return_plan_project(const struct return_facts *f, const ch
 	return plan;
 }
 
+bool return_project_was_removed(const struct return_facts *f, const struct project_return *plan,
+				const struct restore_table *table)
+{
+	/* A state that is older than the backup may never have known the project. */
+	return plan->stack == NULL && table->list->n_data == 0 &&
+	       table->main->time_ms <= f->state_ms;
+}
+
 static bool is_live_for_another(const struct return_facts *f, const char *project, const char *name)
 {
 	for (size_t i = 0; i < f->copies.n_items; i++) {

@@ -30,6 +30,9 @@ struct project_return {
 };
 struct project_return return_plan_project(const struct return_facts *f, const char *project);
 
+/** Whether the lost cluster no longer had the project, nor any data that a deploy of it would find. */
+bool return_project_was_removed(const struct return_facts *f, const struct project_return *plan,
+				const struct restore_table *table);
 /**
  * Takes out the rows whose data another project has on the new cluster already. That project may have
  * started during an earlier run of the command.

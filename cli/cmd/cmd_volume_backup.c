@@ -414,8 +414,10 @@ static bool warn_about_scope(const Pb__VolumeBackupsReply *r, const struct resto
 
 		if (t->rows[i].action != ROW_EMPTIED)
 			continue;
-		cli_warn("the backup lacks %s, which will be empty; its present data is kept",
-			 name);
+		bool is_folder = *t->rows[i].data.name == '/';
+
+		cli_warn("the backup lacks %s, which will %s; its present data is kept", name,
+			 is_folder ? "have only the project's own files" : "be empty");
 		needs_consent = true;
 	}
 	return needs_consent;

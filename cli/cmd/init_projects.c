@@ -180,9 +180,18 @@ static int choose_data(struct comeback *x, struct returning_project *p, struct s
 	} while (rc != 0 && fall_back_to_own_target(x, p, err));
 	if (rc == 0)
 		return_spare_live_data(&x->facts, p->name, &p->choice.table);
-	else
-		project_choice_fini(&p->choice);
 	return rc;
+}
+
+static void pass_over_if_removed(const struct comeback *x, struct returning_project *p,
+				 const struct project_return *plan)
+{
+	if (!return_project_was_removed(&x->facts, plan, &p->choice.table))
+		return;
+	printf("%s had been renamed, or removed with its data, so its backups are not restored. "
+	       "\"swarmctl stack backups %s\" lists them.\n",
+	       p->name, p->name);
+	project_choice_fini(&p->choice);
 }
 
 /* A stack of the restored state is held, and gets its release first, so that the data finds its places. */
@@ -198,8 +207,12 @@ static void prepare_project(struct comeback *x, struct returning_project *p)
 	p->wish = (struct project_wish){p->name, .until_ms = INT64_MAX, .is_recovery = true};
 	p->wish.origin = plan.has_foreign_backups ? plan.origin : NULL;
 	p->wish.target = plan.stack == NULL ? x->target : NULL;
-	if (!plan.needs_data || choose_data(x, p, &err) == 0)
+	if (!plan.needs_data)
 		return;
+	if (choose_data(x, p, &err) == 0) {
+		pass_over_if_removed(x, p, &plan);
+		return;
+	}
 	/* Without a backup in the target, the project may well have no data. That is judged later. */
 	if (plan.origin != NULL)
 		note_failure(x, p->name, "data", &err);
@@ -226,7 +239,7 @@ static int restore_data(struct comeback *x, struct returning_project *p, struct 
 static void bring_back(struct comeback *x, struct returning_project *p)
 {
 	const struct project_return plan = return_plan_project(&x->facts, p->name);
-	bool has_data = p->choice.list != NULL;
+	bool has_data = p->choice.table.main != NULL;
 	struct sw_error err;
 
 	if (sw_strv_has(x->failed, p->name) ||

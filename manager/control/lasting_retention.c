@@ -4,12 +4,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "proto/backup_retention.h"
 #include "proto/msg.h"
 
 #include <sys/param.h>
-
-/* A policy without any number keeps these, and all backups of the last day (BackupPolicy). */
-enum { USUAL_KEEP_DAILY = 7, USUAL_KEEP_WEEKLY = 4, USUAL_KEEP_MONTHLY = 6 };
 
 /* ---- two policies ---- */
 

@@ -191,8 +191,13 @@ bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g,
 {
 	const Pb__VolumePolicy *policy = g->policy;
 
-	/* A group whose node is down tries again and again, which must not freeze the others. */
-	if (*policy->project == 0 || !row_primary_can_serve(store_tx_get_store(tx), g)) {
+	/*
+	 * A group whose node is down tries again and again, which must not freeze the others. And while
+	 * the project is down, its backups would name no release, and lack what `down -v` has deleted.
+	 * They must not take the place of those from when it ran.
+	 */
+	if (*policy->project == 0 || !row_primary_can_serve(store_tx_get_store(tx), g) ||
+	    project_find_deployed(tx, policy->project) == NULL) {
 		begin_alone(tx, g, schedule);
 		return true;
 	}

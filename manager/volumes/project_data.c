@@ -200,6 +200,8 @@ static const char *take_place(const struct store_tx *tx, const Pb__VolumeCopy *c
 			return stack;
 	}
 	/* Other data has taken the place of what is hidden, and a restore must not confuse them. */
+	if (c->hidden_from != NULL)
+		msg_set_str(&item->image, c->hidden_from->image_line);
 	if (c->n_former_places == 0 || c->hidden_from != NULL)
 		return "";
 	const Pb__DataPlace *place = c->former_places[0];

@@ -99,10 +99,14 @@ static void search_services(const struct search *x, const Pb__Stack *stack)
 			search_slot(x, s, slot);
 }
 
-/* A service that is removed leaves its places on record, and a one-off command leaves none. */
+/*
+ * The service of a one-off command is soon gone, and so is one whose volume was renamed before `down`.
+ * Only the name that control/one_off.c gives the former tells them apart. Data in a group has had a service.
+ */
 static bool is_only_of_one_offs(const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
-	if (c->unchanged || c->n_users == 0 || c->n_former_places > 0 || c->hidden_from != NULL)
+	if (c->unchanged || c->group_id != 0 || c->hidden_from != NULL ||
+	    strstr(c->last_user, "_run_") == NULL)
 		return false;
 	for (size_t i = 0; i < c->n_users; i++) {
 		const Pb__Service *user =

@@ -54,6 +54,12 @@ clean_up() {
 }
 trap clean_up EXIT
 
+make_cheap_repository() { # DIR PASSWORD-FILE: writes both. restic then needs no half second to open the repository
+	PYTHONPATH=$repo_dir/tests/combinations python3 -B -c 'import pathlib, sys
+from obedient import repository
+repository.create(pathlib.Path(sys.argv[1]))
+print(repository.PASSWORD)' "$1" >"$2"
+}
 use_current_restic() { # instead of the system's; call it before start_lab
 	[ -x "$repo_dir/build/restic/bin/restic" ] || { echo "skipped: no current restic in build/restic"; exit 77; }
 	PATH=$repo_dir/build/restic/bin:$PATH

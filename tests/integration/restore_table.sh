@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 120 s
+# Test: functional, 80 s
 # What a restore chooses, and what a short `keep` removes, once a project has a past. tests/combinations draws such pasts.
 # shellcheck disable=SC2016,SC2317
 set -uo pipefail
@@ -7,7 +7,7 @@ LAB=${LAB:-restable}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 mkdir -p "$work_dir/shop/config" && cd "$work_dir/shop" || exit
-echo secret >../password
+make_cheap_repository ../vault ../password
 echo sent >config/app.yml
 
 write_file() { # [THUMBS-SETTINGS]

@@ -307,11 +307,14 @@ static void a_renamed_volume_takes_its_own_later_backups(void **state)
 #define AT_DATA(name, image) \
 	"name: \"" name "\" service: \"shop_db\" path: \"/data\" image: \"" image "\" "
 #define SAVED(name, image) "members: \"" name "\" items { " AT_DATA(name, image) "} "
-#define UPGRADED                                              \
-	"data { " AT_DATA("pg17", "postgres:17") "} " MANUAL( \
+#define UPGRADED                                                             \
+	"release: \"r\" data { " AT_DATA("pg17", "postgres:17") "} " MANUAL( \
 		"a", 1, SAVED("pg15", "postgres:15") WHOLE(""))
 	(void)state;
 	assert_string_equal(choose(UPGRADED), "a:pg15; pg17 was written by postgres:15");
+	/* With its release, the data keeps its name. */
+	assert_string_equal(choose_by(UPGRADED, (struct backup_wish){.keeps_to_release = true}),
+			    "a:pg15; pg17 stays");
 	assert_string_equal(
 		choose(UPGRADED SNAPSHOT("b", 2, SAVED("pg17", "postgres:17") "project: \"shop\"")),
 		"b:pg17");
@@ -374,6 +377,15 @@ static void of_two_projects_the_newer_backup_gets_a_name(void **state)
 	}
 }
 
+static void a_backup_after_down_hides_no_deleted_volume(void **state)
+{
+	(void)state;
+	assert_string_equal(choose("data { name: \"shop_files\" } " SNAPSHOT(
+				    "a", 1, BOTH(1) WHOLE("release: \"r\""))
+					   MANUAL("b", 2, DATA("shop_files", 1) WHOLE(""))),
+			    "b:shop_files a:shop_db");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -387,6 +399,7 @@ int main(void)
 		cmocka_unit_test(no_series_displaces_another),
 		cmocka_unit_test(a_manual_backup_hides_no_later_scheduled_one),
 		cmocka_unit_test(a_renamed_volume_takes_its_own_later_backups),
+		cmocka_unit_test(a_backup_after_down_hides_no_deleted_volume),
 		cmocka_unit_test(a_restore_acts_only_on_the_record),
 		cmocka_unit_test(data_that_was_brought_back_has_not_started_empty),
 		cmocka_unit_test(of_two_projects_the_newer_backup_gets_a_name),

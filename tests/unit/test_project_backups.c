@@ -347,6 +347,22 @@ static void a_backup_records_the_mounts_that_it_does_not_hold(void **state)
 	assert_string_equal(backup_of("shop_rows")->items[0]->image, "db");
 }
 
+static void a_project_that_is_down_has_its_groups_backed_up_alone(void **state)
+{
+	Pb__Ref ref = PB__REF__INIT;
+	sw_automsg Pb__StackRemoveReply *reply = msg_new(&pb__stack_remove_reply__descriptor);
+
+	(void)state;
+	deploy("shop", SHOP DAILY);
+	ref.ref = "shop";
+	assert_int_equal(handle_request(w, ctl_tx_for_stack_remove, &ref, reply), 0);
+	start_tasks();
+	pass_time(5 * MINUTE_MS);
+	assert_true(backup_of("shop_rows")->is_running);
+	assert_null(backup_of("shop_rows")->joint);
+	assert_string_equal(backup_of("shop_rows")->project, "shop");
+}
+
 /* ---- restores ---- */
 
 static void data_that_the_backup_does_not_know_stays_even_in_a_restored_group(void **state)
@@ -449,6 +465,7 @@ int main(void)
 		TEST(a_run_gets_the_policies_of_the_other_volumes),
 		TEST(a_backup_records_the_mounts_that_it_does_not_hold),
 		TEST(data_that_the_backup_does_not_know_stays_even_in_a_restored_group),
+		TEST(a_project_that_is_down_has_its_groups_backed_up_alone),
 		TEST(data_follows_its_place),
 		TEST(a_backup_that_lacks_data_needs_consent),
 		TEST(shared_data_needs_consent),
