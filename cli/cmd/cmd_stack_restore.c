@@ -59,10 +59,13 @@ static int await_services(struct cli *cli, const struct project_wish *wish, stru
 			return wait_until_converged(cli_waiting(cli), stack->id, 0,
 						    /* rollback_requested */ true, err);
 	}
-	if (rc == 0)
-		printf("To start the services, run this in the project's folder: swarmctl up "
-		       "-d%s%s\n",
-		       wish->new_name != NULL ? " -p " : "", wish->new_name ?: "");
+	if (rc == 0 && wish->new_name == NULL)
+		printf("To start the services, run this in the project's folder: swarmctl up -d\n");
+	else if (rc == 0)
+		printf("To start the services, deploy your files with \"-p %s\". A copy needs "
+		       "ports and "
+		       "host names of its own, which a second file can give it.\n",
+		       wish->new_name);
 	return rc;
 }
 

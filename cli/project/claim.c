@@ -95,7 +95,7 @@ static int refuse_other_project(struct sending *s, const Pb__ProjectIdentity *kn
 		err, SW_EPRECOND,
 		"%s %.60s belongs to another project, deployed from %.150s. Give this one its own "
 		"name, with \"-p NAME\" or \"name:\" in its file. If it is the same project, "
-		"say so with \"-p %.60s\"",
+		"say so with \"-p %.60s\", or name it in a command that takes a stack",
 		facts_stack_id(s->facts) != 0 ? "stack" : "the data of the removed stack", name,
 		checkout, name);
 }

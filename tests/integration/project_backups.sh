@@ -109,7 +109,7 @@ export DB=renamed
 check "the project gets it" laptop up -d --yes
 check "the data goes to where it is used now" output_matches "shop_data as shop_renamed" laptop stack restore shop
 check "all data is back" output_is first read_all shop
-check "status does not advise a carry over it" output_matches "Next step: swarmctl volume forget shop_data" despite_alerts laptop status
+check "status does not advise a carry over it" output_matches "Next step: swarmctl stack data shop" despite_alerts laptop status
 check "it writes" write_all shop fourth
 unset DB
 check "the release comes back on request" output_matches "release of that backup is deployed" laptop stack restore shop --release

@@ -91,6 +91,9 @@ check "the old one is removed" laptop stack rm old
 check "a script is warned, and goes on" remember up
 check "of its volume" was_told 'hidden-data: .*old_rows'
 check "and of its folder" was_told 'hidden-data: .*old:./uploads'
+check "its advice shows both sides" follow_advice 'swarmctl stack data [a-z]+'
+check "with a choice for each" remember laptop stack data new
+check "and with their sizes and writers" was_told 'left behind +old_rows +[0-9.]+k?B +[0-9]+ [a-z]+ ago +busybox'
 check "the printed commands work" follow_advice "$carry_command"
 check "the files are back" output_is $'row\nphoto' inside new_web 'cat /data/file /uploads/file'
 check "it is taken down" laptop down

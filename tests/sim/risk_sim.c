@@ -382,16 +382,30 @@ static bool sees_copy(struct sim *s, const char *service_name, uint64_t last_wri
 	return false;
 }
 
+static const char *find_choice(const Pb__Problem *notice, const char *prefix)
+{
+	for (size_t i = 0; i < notice->n_choices; i++)
+		if (sw_skip_prefix(notice->choices[i]->command, prefix) != NULL)
+			return notice->choices[i]->command;
+	return NULL;
+}
+
+/* The user takes the copy if that is among the choices, and otherwise dismisses the notice. */
 static bool run_command(struct sim *s, const Pb__Problem *notice, const char *name)
 {
-	const char *carried = sw_skip_prefix(notice->command, "swarmctl volume carry ");
-	const char *forgotten = sw_skip_prefix(notice->command, "swarmctl volume forget ");
+	const char *command = find_choice(notice, "swarmctl volume carry ")
+				      ?: find_choice(notice, "swarmctl volume forget ");
+
+	if (command == NULL || sw_skip_prefix(notice->command, "swarmctl stack data ") == NULL)
+		return FAULT(s, "status does not leave the choice about %s to the user\n", name);
+	const char *carried = sw_skip_prefix(command, "swarmctl volume carry ");
+	const char *forgotten = sw_skip_prefix(command, "swarmctl volume forget ");
 	uint64_t last_write = data_on(s, NODE, name)->last_write;
 	sw_automsg Pb__VolumeCarryReply *reply = msg_new(&pb__volume_carry_reply__descriptor);
 	Pb__VolumeCarryRequest carry = PB__VOLUME_CARRY_REQUEST__INIT;
 	Pb__Ref ref = PB__REF__INIT;
 
-	sw_buf_addf(&s->log, "%s\n", notice->command);
+	sw_buf_addf(&s->log, "%s\n", command);
 	carry.name = (char *)carried;
 	ref.ref = (char *)forgotten;
 	if (call(s, carried != NULL ? ctl_tx_for_volume_carry : ctl_tx_for_volume_forget,
@@ -418,11 +432,10 @@ static bool follow_up(struct sim *s, const Pb__Risk *risk)
 
 	if (notice == NULL)
 		return FAULT(s, "status does not list %s\n", risk->data);
-	bool offers_copy = strstr(notice->command, " carry ") != NULL;
+	bool has_reservation = *risk->advice != 0;
 
-	for (size_t i = 0; i < notice->n_details; i++)
-		offers_copy |= strstr(notice->details[i], "volume carry ") != NULL;
-	if (risk->can_carry && !offers_copy)
+	if (risk->can_carry && !has_reservation &&
+	    find_choice(notice, "swarmctl volume carry ") == NULL)
 		return FAULT(s, "status has no command for %s\n", risk->data);
 	return run_command(s, notice, risk->data);
 }

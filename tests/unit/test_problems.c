@@ -320,6 +320,10 @@ static const struct problem_case {
 	{"data-hidden", "shop_db left data behind in shop_old", BY_TITLE, "shop_db shop shop_old",
 	 "VOLUME_COPY shop_old@n1 name: shop_old node_id: n1 hidden_from { stack: shop service: "
 	 "shop_db slot: 1 target: \"/shop_a\" }"},
+	{"data-unused", "shop_db does not use the earlier data in shop_old", BY_TITLE,
+	 "shop_db shop shop_old",
+	 "VOLUME_COPY shop_old@n1 name: shop_old node_id: n1 hidden_from { stack: shop service: "
+	 "shop_db slot: 1 target: \"/shop_a\" is_notice: true }"},
 	{"data-rival", "shop_db has other data", BY_TITLE, "shop_db shop shop_a", "",
 	 find_data_on_n2},
 #define VOLUME BY_PHRASE, "shop_db shop shop_a"

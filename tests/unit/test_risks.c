@@ -289,7 +289,7 @@ static void a_service_rollback_names_what_it_hides(void **state)
 				 text, reply),
 			 0);
 	assert_int_equal(reply->n_warnings, 1);
-	assert_has(reply->warnings[0], "To copy them, run: swarmctl volume carry vb");
+	assert_has(reply->warnings[0], "\"swarmctl stack data shop\" shows both sets of files");
 	assert_true(is_hidden("vb"));
 }
 

@@ -49,6 +49,7 @@ class Member(NamedTuple):
     place: str
     series: str
     files: Files
+    is_continued: bool = False
 
 
 @dataclass(frozen=True)

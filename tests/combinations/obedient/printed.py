@@ -40,7 +40,7 @@ def as_arguments(command: str) -> list[str] | None:
 
 def find_next_steps(text: str) -> list[list[str]]:
     """Finds "Next step: COMMAND", "To go back, run: COMMAND", and an indented command on a line of its own."""
-    commands = re.findall(r"^(?: *Next step: |To go back, run: | {2,})(swarmctl .*)$", text, re.MULTILINE)
+    commands = re.findall(r"^(?: *Next step: |To (?:go back|take the copy back), run: | {2,})(swarmctl .*)$", text, re.MULTILINE)
     return list(filter(None, map(as_arguments, commands)))
 
 
@@ -61,8 +61,8 @@ def find_latest_origin(text: str) -> str | None:
 
 
 def find_choices(text: str) -> list[list[str]]:
-    """Finds the commands of two or more successive lines "To LABEL: COMMAND", which exclude each other."""
-    block = re.search(r"(^ *To [^:\n]+: +swarmctl .*\n?){2,}", text, re.MULTILINE)
+    """Finds the commands of the first run of lines "To LABEL: COMMAND", which exclude each other."""
+    block = re.search(r"^ *To (?!go back, run|[^:\n]*, run)[^:\n]+: +swarmctl .*(\n *To .*)*", text, re.MULTILINE)
     return list(filter(None, map(as_arguments, re.findall(r": +(swarmctl .*)", block[0])))) if block else []
 
 

@@ -63,9 +63,10 @@ def parse_snapshot(entry: dict, paths: list[str]) -> Snapshot:
             files[data_name(match[1])].add(match[2])
     saved = {data_name(value) for key, value in tags if key == "volume"}
     members = {name: Member("", name, frozenset(files[name])) for name in saved}  # unmounted data may have no item
-    for key, series, _, _, place, *_ in (value.split(":") for key, value in tags if key == "item"):
+    for key, series, _, _, place, *rest in (value.split(":") for key, value in tags if key == "item"):
         if data_name(key) in saved:
-            members[data_name(key)] = Member(unquote(place), series, frozenset(files[data_name(key)]))
+            members[data_name(key)] = Member(unquote(place), series, frozenset(files[data_name(key)]),
+                                             "continued" in rest)
     kind = next((kind for kind in ("scheduled", "extra") if kind in values), "manual")
     has_failure = any(key == "absent" and not value.split(":")[6] for key, value in tags)
     untouched = frozenset(data_name(value.split(":")[0]) for key, value in tags if key == "sent")

@@ -111,11 +111,14 @@ def find_doubt(restore: Restore, name: str, row: printed.Row | None, chosen: Sna
     backups = [s for s in restore.snapshots if name in s.members]
     if chosen is None and row and row.chosen == "as the project sends it":
         last = newest(s for s in restore.snapshots if name in s.untouched or name in s.members)
-        return f"passes over {last}" if last in backups else None
+        is_allowed = last in backups and not restore.snapshot and (restore.at is None or last.time <= restore.at)
+        return f"passes over {last}" if is_allowed else None
     if chosen is None:
         return "has no backup" if row and row.newest is None else None
-    if backups and newest(backups).rank > chosen.rank:
-        return f"passes over {newest(backups)}"
+    # Whoever names a snapshot or a time has decided against the later backups.
+    allowed = [s for s in backups if not restore.snapshot and (restore.at is None or s.time <= restore.at)]
+    if allowed and newest(allowed).rank > chosen.rank:
+        return f"passes over {newest(allowed)}"
     if restore.project is None:
         return None
     mount, member = restore.mounts.get(name), chosen.members[source]
@@ -123,7 +126,8 @@ def find_doubt(restore: Restore, name: str, row: printed.Row | None, chosen: Sna
     if mount and mount.version and writer not in (None, mount.version) and not restore.with_release:
         return f"was written by version {writer}"
     began = min((s.time for s in backups if s.members[name].series == member.series), default=0)
-    if not (restore.snapshot or restore.at) and restore.now - began < 6 * DAY_S and any(
+    # A restore or a carry has chosen between the two already.
+    if not (restore.snapshot or restore.at or member.is_continued) and restore.now - began < 6 * DAY_S and any(
             s.members[name].series != member.series and s.project == chosen.project and rows(s.members[name].files)
             for s in backups):
         return "has two series"

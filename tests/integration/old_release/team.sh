@@ -69,7 +69,7 @@ check_team_with_new_swarmctl() {
 	check "no task of its data was replaced" output_is "$tasks" team_data_tasks
 
 	team_uploads=media
-	check "a renamed volume draws advice" output_matches "volume carry team_uploads" with_team laptop up -d
+	check "a renamed volume draws advice" output_matches "--carry team_uploads" with_team laptop up -d
 	check "the advice is followed" with_team laptop up -d --carry-data
 	check "that copies the volume" team_has app app
 	check "and leaves the database alone" team_has db new
