@@ -33,10 +33,11 @@ static void add_held_stack(struct survey *sv, const Pb__Stack *stack)
 	Pb__Problem *problem = problem_new(&problem_rows[PROBLEM_PROJECT_HELD],
 					   &(struct problem_words){.project = stack->name});
 
-	problem_add_detail(problem,
-			   "To start it with the data that is there, run: " CLUSTER_START_COMMAND
-			   " %s",
-			   stack->name);
+	/* Only the target knows whether there is a backup, so the next step reads its list. */
+	problem_add_choice(problem, "To restore it, if it has a backup",
+			   sw_asprintf("swarmctl stack restore %s", stack->name));
+	problem_add_choice(problem, "To start it with the data that is there",
+			   sw_asprintf(CLUSTER_START_COMMAND " %s", stack->name));
 	survey_add(sv, problem);
 }
 

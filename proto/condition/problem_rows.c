@@ -385,7 +385,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 	[PROBLEM_PROJECT_HELD] =
 		{"project-held", ABOUT_PROJECT, SEVERITY(UPDATE), KEY_BY_TITLE,
 		 .title = "{PROJECT} is stopped, because its data is not back",
-		 .next_step = "swarmctl stack restore {PROJECT}",
+		 .next_step = "swarmctl stack backups {PROJECT}",
 		 .cause = "The cluster was restored, but the data of this project was not.",
 		 .remedy = "Restore the project, or start it with the data that is there."},
 	[PROBLEM_NEWER_BACKUP] =

@@ -78,6 +78,9 @@ class User:
         for place, reason in observer.refused().items():
             if is_advised and place not in refused:
                 observer.report([Finding(2, f"after a next step, {reason}")])
+        # Without a terminal, --yes is how the user confirms a choice.
+        if role == "choice" and outcome.status != 0 and "add --yes" in outcome.text and "--yes" not in args:
+            return self.run(*words, "--yes", role=role, at=at)
         if role != "own" and outcome.status != 0:
             observer.report([Finding(3, f"swarmctl {shlex.join(args)} exited with {outcome.status}")])
         if is_restore:
@@ -129,5 +132,16 @@ class User:
             rounds[title] = rounds.get(title, 0) + 1
             if rounds[title] > ROUNDS_OF_ADVICE:
                 self.observer.report([Finding(4, f"after {ROUNDS_OF_ADVICE} rounds of advice: {title}")])
-            elif args:
-                self.follow(self.run(*args, role="next step").text, 1)
+            else:
+                self.follow_problem(args, problems[0]["Choices"])
+
+    def follow_problem(self, next_step: list[str] | None, choices: list[dict]) -> None:
+        """Takes the next step. If that prints no choices, draws one of those that the status has."""
+        text = self.run(*next_step, role="next step").text if next_step else ""
+        self.follow(text, 1)
+        # A list of backups that names none rules out the choice that depends on one.
+        has_backup = bool(re.search(r"^[0-9a-f]{8} ", text, re.MULTILINE))
+        commands = [printed.as_arguments(choice["Command"]) for choice in choices
+                    if has_backup or "if it has a backup" not in choice["Label"]]
+        if not printed.find_choices(text) and (runnable := list(filter(None, commands))):
+            self.follow(self.run(*self.random.choice(runnable), role="choice").text, 1)
