@@ -6,6 +6,7 @@
 #include "cli/backup/project_calls.h"
 #include "cli/output/question.h"
 #include "cli/output/table.h"
+#include "cli/output/terminal.h"
 #include "proto/volume_group.h"
 
 /* ---- the table ---- */
@@ -62,7 +63,7 @@ void restore_report_print(const struct reporter *out, struct restore_table *cons
 				json_array_append_new(rows, make_row(&tables[i]->rows[k]));
 	if (json_array_size(rows) == 0)
 		return;
-	if (table_render(rows, NULL, format, NULL, &text, &err) != 0)
+	if (table_render_whole(rows, format, terminal_width_of(out->out), &text, &err) != 0)
 		reporter_warn(out, "can't show which backups were chosen: %s", err.msg);
 	fputs(sw_buf_str(&text), out->out);
 	fflush(out->out);

@@ -7,6 +7,7 @@
 #include "cli/cmd/volume_data.h"
 #include "cli/output/human.h"
 #include "cli/output/table.h"
+#include "cli/output/terminal.h"
 #include "cli/output/two_sets.h"
 #include "cli/project/project.h"
 #include "proto/local_data.h"
@@ -83,7 +84,7 @@ static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t 
 	}
 	if (json_array_size(leftovers) == 0)
 		return 0;
-	if (table_render(leftovers, NULL, format, NULL, &text, err) != 0)
+	if (table_render_whole(leftovers, format, terminal_width_of(f), &text, err) != 0)
 		return err->code;
 	fprintf(f, "\nNo service uses the following data. It stays until you delete it.\n%s",
 		sw_buf_str(&text));

@@ -226,3 +226,47 @@ int table_render_for_screen(const json_t *rows, const char *format,
 	/* A table that is cut off might leave the terminal in one of its colors. */
 	return rc == 0 && out->overflow ? sw_fail(err, SW_ETOOBIG, "the output is too large") : rc;
 }
+
+static bool has_wider_line(const char *text, unsigned width)
+{
+	while (*text != 0) {
+		size_t length = strcspn(text, "\n");
+		sw_autofree char *line = sw_strndup(text, length);
+
+		if (text_width(line) > width)
+			return true;
+		text += length + (text[length] != 0);
+	}
+	return false;
+}
+
+/* Returns "NAME: {{.Name}}\n  NODE: {{.Node}}" for "table {{.Name}}\t{{.Node}}". */
+static char *make_paragraph_format(const char *format)
+{
+	sw_autostrv char **fields = list_fields(format);
+	struct sw_buf b = SW_BUF_INIT(1 << 12);
+
+	for (size_t i = 0; i < sw_strv_len(fields); i++) {
+		sw_autofree char *header = column_header(fields[i], strlen(fields[i]), NULL);
+
+		sw_buf_addf(&b, "%s%s: {{.%s}}", i > 0 ? "\n  " : "", header, fields[i]);
+	}
+	return sw_buf_take(&b);
+}
+
+int table_render_whole(const json_t *rows, const char *format, unsigned width, struct sw_buf *out,
+		       struct sw_error *err)
+{
+	sw_auto(sw_buf) struct sw_buf table = SW_BUF_INIT(MAX_OUTPUT_BYTES);
+	int rc = table_render(rows, NULL, format, NULL, &table, err);
+
+	if (rc != 0)
+		return rc;
+	if (width > 0 && has_wider_line(sw_buf_str(&table), width)) {
+		sw_autofree char *paragraph = make_paragraph_format(format);
+
+		return table_render(rows, paragraph, format, NULL, out, err);
+	}
+	sw_buf_add_str(out, sw_buf_str(&table));
+	return 0;
+}

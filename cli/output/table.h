@@ -33,3 +33,10 @@ struct table_screen {
 int table_render_for_screen(const json_t *rows, const char *format,
 			    const char *const *header_overrides, const struct table_screen *screen,
 			    struct sw_buf *out, struct sw_error *err) SW_MUST_CHECK;
+
+/**
+ * Like table_render, for a table on which a decision rests, so that no cell may be cut or left out.
+ * If the table is wider than `width`, each row becomes a paragraph. A `width` of 0 means no limit.
+ */
+int table_render_whole(const json_t *rows, const char *format, unsigned width, struct sw_buf *out,
+		       struct sw_error *err) SW_MUST_CHECK;

@@ -80,6 +80,13 @@ unsigned terminal_width(int fd)
 	return terminal_get_size(fd, &n_rows, &n_columns) ? n_columns : 0;
 }
 
+unsigned terminal_width_of(const FILE *f)
+{
+	if (f == stdout)
+		return terminal_width(STDOUT_FILENO);
+	return f == stderr ? terminal_width(STDERR_FILENO) : 0;
+}
+
 struct copy_thread_args {
 	int from_fd, to_fd;
 };

@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 
 /** Puts the terminal in raw mode until terminal_restore is called or the program exits. */
 int terminal_set_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
@@ -18,6 +19,8 @@ int terminal_write(int fd, const void *p, size_t n, struct sw_error *err) SW_MUS
 bool terminal_get_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
 /** Returns the terminal's width, or 0 if `fd` is no terminal or does not know its size. */
 unsigned terminal_width(int fd);
+/** Likewise for stdout or stderr, whose guards hide their descriptors. Other streams have none. */
+unsigned terminal_width_of(const FILE *f);
 /**
  * Reads a line from standard input. On a terminal, the function first prints the prompt and, if
  * `is_secret` is set, turns off echo. An empty line is an error. The error message is based on the

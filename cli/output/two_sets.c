@@ -7,6 +7,7 @@
 #include "cli/client/volume_usage.h"
 #include "cli/output/human.h"
 #include "cli/output/table.h"
+#include "cli/output/terminal.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
@@ -79,7 +80,7 @@ void two_sets_print(struct client *client, FILE *f, const Pb__TwoSets *sets, enu
 		fprintf(f, "%s has two sets of data for %s:\n", sets->service, sets->path);
 	else
 		fprintf(f, "%s has had this data at %s:\n", sets->service, sets->path);
-	if (table_render(rows, NULL, format, NULL, &text, &err) == 0)
+	if (table_render_whole(rows, format, terminal_width_of(f), &text, &err) == 0)
 		fputs(sw_buf_str(&text), f);
 	else
 		fprintf(f, "It can't be shown: %s\n", err.msg);

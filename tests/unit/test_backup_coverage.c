@@ -393,7 +393,11 @@ static void a_restore_knows_its_scope_before_there_is_a_group(void **state)
 	sw_buf_reset(&said);
 	msg_text_append(&reply->base, &said);
 	assert_string_equal(sw_buf_str(&said),
-			    "members: \"a\" members: \"b\" others: \"the stack blog\"");
+			    "members: \"a\" members: \"b\" others: \"the stack blog\" "
+			    "data { name: \"a\" service: \"shop_db\" slot: 1 path: \"/a\" node: "
+			    "\"n1\" image: \"db\" } "
+			    "data { name: \"b\" service: \"blog_db\" slot: 1 path: \"/b\" node: "
+			    "\"n1\" image: \"db\" }");
 	r->snapshot = sw_asprintf("%064d", 1);
 	assert_int_equal(handle_request(w, ctl_tx_for_volume_restore, r, started), SW_EPRECOND);
 	assert_string_equal(w->err.msg, "the restore would now replace b too: run it again");

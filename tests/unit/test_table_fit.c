@@ -185,6 +185,26 @@ static void a_state_has_the_color_of_its_meaning(void **state)
 				 state_style(rows[i].text));
 }
 
+static void expect_whole_table(unsigned width, const char *expected)
+{
+	sw_autojson json_t *rows =
+		json_loads("[{\"Name\": \"db\", \"WrittenBy\": \"postgres:15\"}]", 0, NULL);
+	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 16);
+	struct sw_error err;
+
+	assert_int_equal(
+		table_render_whole(rows, "table {{.Name}}\t{{.WrittenBy}}", width, &out, &err), 0);
+	assert_string_equal(sw_buf_str(&out), expected);
+}
+
+static void a_whole_table_becomes_paragraphs_on_a_narrow_screen(void **state)
+{
+	(void)state;
+	expect_whole_table(0, "NAME      WRITTEN BY\ndb        postgres:15\n");
+	expect_whole_table(21, "NAME      WRITTEN BY\ndb        postgres:15\n");
+	expect_whole_table(20, "NAME: db\n  WRITTEN BY: postgres:15\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -192,6 +212,7 @@ int main(void)
 		cmocka_unit_test(shortening_splits_no_character),
 		cmocka_unit_test(columns_give_way_in_order),
 		cmocka_unit_test(no_line_is_too_wide_and_a_name_is_cut_last),
+		cmocka_unit_test(a_whole_table_becomes_paragraphs_on_a_narrow_screen),
 		cmocka_unit_test(wide_characters_keep_the_columns_aligned),
 		cmocka_unit_test(a_table_without_rows_keeps_its_headers),
 		cmocka_unit_test(the_only_escape_codes_are_the_colors_of_states),

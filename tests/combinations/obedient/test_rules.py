@@ -104,12 +104,16 @@ class Restores(Verdicts):
     def test_a_person_is_asked_about_each_doubt(self) -> None:
         same = report(db=(2, "the same"))
         for snapshots, text, options, doubt in [
-                ([backup(2, "db"), backup(3, "db")], report(db=(3, 2)), {"at": 2 * DAY_S}, "passes over 00000003"),
+                ([backup(2, "db"), backup(3, "db", has_failure=True)], report(db=(3, 2)), {}, "passes over 00000003"),
                 ([backup(2, "db", version=15)], same, {}, "was written by version 15"),
                 ([backup(1, "db", series="old"), backup(2, "db")], same, {}, "has two series"),
                 ([backup(2, "db")], report(db=(2, "the same"), app=("none", "stays as it is")), {}, "has no backup")]:
             self.expect(self.judge(snapshots, text, db=2, could_ask=True, **options), doubt)
             self.expect(self.judge(snapshots, text, db=2, could_ask=True, has_asked=True, **options))
+
+    def test_a_person_who_names_a_time_is_not_asked_about_later_backups(self) -> None:
+        snapshots = [backup(2, "db"), backup(3, "db")]
+        self.expect(self.judge(snapshots, report(db=(3, 2)), db=2, could_ask=True, at=2 * DAY_S))
 
     def test_of_two_projects_the_newest_backup_wins(self) -> None:
         snapshots = [backup(1, "db", project="former"), backup(2, "db")]
