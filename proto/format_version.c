@@ -187,6 +187,10 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 6), &pb__data_place__descriptor, "written_line"},
 	{FORMAT_VERSION(0, 6), &pb__data_place__descriptor, "later_stack"},
 	{FORMAT_VERSION(0, 6), &pb__volume_copy__descriptor, "last_user_is_one_off"},
+	{FORMAT_VERSION(0, 6), &pb__cluster__descriptor, "stops_unanswered"},
+	{FORMAT_VERSION(0, 6), &pb__stack__descriptor, "refuses_risks"},
+	{FORMAT_VERSION(0, 6), &pb__stack_generation__descriptor, "files"},
+	{FORMAT_VERSION(0, 6), &pb__stack_generation__descriptor, "refuses_risks"},
 #ifdef SW_NEXT_RELEASE
 	{FORMAT_VERSION(0, 7), &pb__cluster__descriptor, "placement"},
 #endif

@@ -29,6 +29,7 @@ struct deployment deployment_make(struct control *c, struct store_tx *tx,
 		.old = (const Pb__Stack *)store_find_by_name(c->env.store, PB__KIND__KIND_STACK,
 							     request->spec->name),
 		.is_rollback = target != NULL,
+		.target = target,
 		.keep_before_ms = target != NULL ? target->created_ms : 0,
 		.index = stack_index_make(request->spec),
 	};

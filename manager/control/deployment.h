@@ -25,7 +25,8 @@ struct deployment {
 	const Pb__Stack *old; /* NULL for a new stack */
 	uint64_t stack_id;
 	bool is_rollback;
-	int64_t keep_before_ms; /* what was created earlier is not pruned */
+	const Pb__StackGeneration *target; /* of a rollback, or NULL */
+	int64_t keep_before_ms;            /* what was created earlier is not pruned */
 	struct stack_index index;
 	struct sw_strmap unselected; /* a set of names */
 	struct sw_strmap

@@ -133,7 +133,11 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 {
 	add_ended_routes(d);
 	review_compare_files(&d->review, d->old, d->endings);
-	review_record_files(&d->review, d->stack_id, /* is_partial */ d->request->n_unselected > 0);
+	if (d->is_rollback)
+		review_restore_files(&d->review, d->target);
+	else
+		review_record_files(&d->review, d->stack_id,
+				    /* is_partial */ d->request->n_unselected > 0);
 	bool is_held = !d->request->dry_run && review_holds(&d->review);
 
 	d->reply->risk_report = review_finish(&d->review);

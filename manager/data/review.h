@@ -57,11 +57,14 @@ void review_record_losses(struct data_review *r);
 void review_add_warnings(struct data_review *r, const uint64_t *service_ids, size_t n_services);
 /**
  * Adds a risk if something ends while the terms lack one of the files that `old` had. Each of
- * `endings` is a phrase such as "the route shop.example". `old` may be NULL.
+ * `endings` is a phrase such as "the route shop.example". `old` may be NULL. The report also says if
+ * the refusal of those files still applies.
  */
 void review_compare_files(struct data_review *r, const Pb__Stack *old, char *const *endings);
-/** Stores the terms' files for the next deploy. A partial deploy only adds to those on record. */
+/** Stores the terms' files and refusal for the next deploy. A partial deploy only adds to the record. */
 void review_record_files(struct data_review *r, uint64_t stack_id, bool is_partial);
+/** The same for a rollback, which returns to the record of its target. */
+void review_restore_files(struct data_review *r, const Pb__StackGeneration *target);
 
 /** Whether the verdict may change once the caller has answered the report's wishes. */
 bool review_wants_facts(const struct data_review *r);
