@@ -27,9 +27,18 @@ static void restore_fini(struct restore *x)
 	row_set_fini(&x->groups);
 }
 
-static void add_doubt(const struct restore *x, char *owned_doubt)
+/* Whoever agrees to affect some projects has not agreed to more, so `others` goes into the key. */
+static void add_doubt(const struct restore *x, const char *code, const char *data,
+		      const char *others, char *owned_sentence)
 {
-	msg_add(&x->reply->doubts, &x->reply->n_doubts, owned_doubt);
+	Pb__RestoreDoubt *doubt = msg_new(&pb__restore_doubt__descriptor);
+	sw_autofree char *subject = sw_asprintf("%s\n%s\n%s", code, data, others);
+
+	msg_set_str(&doubt->code, code);
+	msg_set_str(&doubt->data, data);
+	doubt->key = sw_hash_str(subject);
+	msg_add(&x->reply->coded_doubts, &x->reply->n_coded_doubts, doubt);
+	msg_add(&x->reply->doubts, &x->reply->n_doubts, owned_sentence);
 }
 
 static char *display_name_of(const struct store_tx *tx, const char *name)
@@ -209,7 +218,8 @@ static int check_owners(const struct restore *x, const Pb__GroupMember *m, struc
 			       "the restore would replace %.200s, and so affect %.200s: give %s "
 			       "volumes of its own in its file, and deploy it again",
 			       name, others, x->plan.stack);
-	add_doubt(x, sw_asprintf("the restore replaces %s, and so affects %s", name, others));
+	add_doubt(x, "affects-others", m->name, others,
+		  sw_asprintf("the restore replaces %s, and so affects %s", name, others));
 	return 0;
 }
 
@@ -217,7 +227,8 @@ static void doubt_data_that_stays(const struct restore *x, const char *data)
 {
 	sw_autofree char *name = display_name_of(x->tx, data);
 
-	add_doubt(x, sw_asprintf("the backup lacks %s, which stays as it is now", name));
+	add_doubt(x, "stays", data, "",
+		  sw_asprintf("the backup lacks %s, which stays as it is now", name));
 }
 
 static void doubt_other_groups(const struct restore *x, char *const *names)
@@ -230,17 +241,24 @@ static void doubt_other_groups(const struct restore *x, char *const *names)
 	}
 }
 
+/* A client of release 0.5 returns the sentences instead of the keys. */
+static bool is_accepted(const Pb__StackRestoreRequest *request, uint64_t key, const char *sentence)
+{
+	for (size_t i = 0; i < request->n_accepted_keys; i++)
+		if (request->accepted_keys[i] == key)
+			return true;
+	for (size_t i = 0; i < request->n_accepted; i++)
+		if (sw_streq(request->accepted[i], sentence))
+			return true;
+	return false;
+}
+
 static int check_doubts_are_accepted(const struct restore *x, struct sw_error *err)
 {
-	for (size_t i = 0; i < x->reply->n_doubts; i++) {
-		bool is_accepted = false;
-
-		for (size_t k = 0; k < x->request->n_accepted; k++)
-			is_accepted |= sw_streq(x->request->accepted[k], x->reply->doubts[i]);
-		if (!is_accepted)
+	for (size_t i = 0; i < x->reply->n_doubts; i++)
+		if (!is_accepted(x->request, x->reply->coded_doubts[i]->key, x->reply->doubts[i]))
 			return sw_fail(err, SW_EPRECOND, "nothing was restored, because %.400s",
 				       x->reply->doubts[i]);
-	}
 	return 0;
 }
 
@@ -308,7 +326,7 @@ static void start_empty(const struct restore *x, Pb__GroupMember *m)
 {
 	sw_autofree char *name = display_name_of(x->tx, m->name);
 
-	add_doubt(x,
+	add_doubt(x, "starts-empty", m->name, "",
 		  sw_asprintf("the backup lacks %s, which will be empty; its present data is kept",
 			      name));
 	msg_add_str(&x->reply->emptied, &x->reply->n_emptied, m->name);

@@ -396,6 +396,26 @@ static void a_backup_that_lacks_data_needs_consent(void **state)
 	assert_false(group_is_restoring(group_of("shop_logs")));
 }
 
+static void a_doubt_is_accepted_by_its_key(void **state)
+{
+	sw_automsg Pb__StackRestoreRequest *dry_run = msg_text_read(
+		&pb__stack_restore_request__descriptor, "stack: shop dry_run: true " BACKUP);
+	sw_automsg Pb__StackRestoreReply *plan = msg_new(&pb__stack_restore_reply__descriptor);
+
+	(void)state;
+	deploy("shop", SHOP LOGS);
+	assert_int_equal(handle_request(w, ctl_tx_for_stack_restore, dry_run, plan), 0);
+	assert_int_equal(plan->n_coded_doubts, 1);
+	assert_string_equal(plan->coded_doubts[0]->code, "stays");
+	assert_string_equal(plan->coded_doubts[0]->data, "shop_logs");
+	sw_autofree char *accepting = sw_asprintf("accepted_keys: %s " BACKUP,
+						  sw_id_format(plan->coded_doubts[0]->key).text);
+
+	assert_string_equal(restore("accepted_keys: 1 " BACKUP),
+			    "nothing was restored, because " STAYS);
+	assert_non_null(strstr(restore(accepting), "shop_rows > shop_rows"));
+}
+
 static void shared_data_needs_consent(void **state)
 {
 	(void)state;
@@ -468,6 +488,7 @@ int main(void)
 		TEST(a_project_that_is_down_has_its_groups_backed_up_alone),
 		TEST(data_follows_its_place),
 		TEST(a_backup_that_lacks_data_needs_consent),
+		TEST(a_doubt_is_accepted_by_its_key),
 		TEST(shared_data_needs_consent),
 		TEST(a_copy_never_gets_at_the_original),
 		TEST(a_restore_ends_the_backup_and_fails_as_a_whole),
