@@ -11,6 +11,7 @@
 #include "cli/names/resolve.h"
 #include "cli/output/guard.h"
 #include "cli/output/output.h"
+#include "cli/output/question.h"
 #include "cli/suggest.h"
 #include "cli/synonyms.h"
 
@@ -190,7 +191,10 @@ static int run_line(int argc, char **argv, bool is_compose)
 		return 0;
 	}
 	cli_choose_colors(&cli);
-	return resolve_and_run(&cli, /* resolves_names */ !is_compose);
+	int status = resolve_and_run(&cli, /* resolves_names */ !is_compose);
+
+	question_print_last_line(stderr);
+	return status;
 }
 
 static int run_compose_line(int argc, char **argv)

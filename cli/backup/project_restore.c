@@ -12,8 +12,6 @@
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
-#include <unistd.h>
-
 /* For this long after data has started empty, either of its histories may be the one that is meant. */
 #define DOUBT_AFTER_EMPTY_MS (7 * 24 * 3600 * 1000LL)
 enum { SWAP_WAIT_MS = 5 * 60 * 1000 };
@@ -222,21 +220,22 @@ static bool could_bring_release(const struct restoring *r)
 
 static int ask(struct restoring *r, const struct doubts *d, struct sw_error *err)
 {
-	bool offers_release = d->concern_an_image && could_bring_release(r);
+	const struct question question = {
+		.id = d->stop_scripts ? ASK_INCOMPLETE_BACKUP : ASK_DOUBTFUL_BACKUP,
+		.text = "Restore all the same?",
+		.client = r->client,
+		.third_answer = d->concern_an_image && could_bring_release(r) ? "release" : NULL,
+		.choices = "[y]es, [n]o, or with the backup's [r]elease",
+	};
+	enum answer answer = question_ask(r->out, &question);
 
-	if (d->stop_scripts && !isatty(STDIN_FILENO))
+	if (answer == ANSWER_UNASKED)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"nothing was restored, because the backup does not match the project, "
 			"and there is no terminal to ask on. To restore all the same, add --yes");
-	if (d->stop_scripts && !(offers_release && question_is_possible(r->out)))
-		return reporter_confirm(r->out, "Restore all the same?")
-			       ? 0
-			       : sw_fail(err, SW_ECANCELED, "nothing was restored");
-	enum restore_answer answer = restore_report_ask(r->out, offers_release, d->stop_scripts);
-
-	r->has_asked_for_release = answer == RESTORE_WITH_RELEASE;
-	return answer == RESTORE_GO_ON ? 0 : sw_fail(err, SW_ECANCELED, "nothing was restored");
+	r->has_asked_for_release = answer == ANSWER_THIRD;
+	return answer == ANSWER_YES ? 0 : sw_fail(err, SW_ECANCELED, "nothing was restored");
 }
 
 static int settle_doubts(struct restoring *r, struct sw_error *err)
@@ -256,9 +255,7 @@ static int settle_doubts(struct restoring *r, struct sw_error *err)
 		reporter_warn(r->out, "%s", r->plan->doubts[i]);
 	bool has_any = d.stop_scripts || d.concern_a_person || d.concern_an_image;
 
-	if (!has_any || r->out->says_yes || r->wish->is_dry_run)
-		return 0;
-	return ask(r, &d, err);
+	return has_any && !r->wish->is_dry_run ? ask(r, &d, err) : 0;
 }
 
 /* ---- the release ---- */
@@ -443,6 +440,11 @@ static int make_plan(struct restoring *r, struct sw_error *err)
 static int begin(struct restoring *r, struct sw_error *err)
 {
 	r->request->dry_run = false;
+	r->request->accepted_keys = sw_new_n(uint64_t, r->plan->n_coded_doubts + 1);
+	for (size_t i = 0; i < r->plan->n_coded_doubts; i++)
+		r->request->accepted_keys[r->request->n_accepted_keys++] =
+			r->plan->coded_doubts[i]->key;
+	/* A leader of release 0.5 knows only the sentences, and one may take over at any time. */
 	for (size_t i = 0; i < r->plan->n_doubts; i++)
 		msg_add_str(&r->request->accepted, &r->request->n_accepted, r->plan->doubts[i]);
 	return client_call(r->client, METHOD_StackRestore, &r->request->base, &r->started, err);

@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/backup/project_calls.h"
-#include "cli/output/question.h"
 #include "cli/output/table.h"
 #include "cli/output/terminal.h"
 #include "proto/volume_group.h"
@@ -125,25 +124,4 @@ void restore_report_own_paths(const struct reporter *out, const Pb__VolumeStatus
 			"What tasks have written there since the backup is still in that "
 			"folder, and not in \"swarmctl volume ls\"",
 			status->primary, op->own_paths[i]);
-}
-
-/* ---- the question ---- */
-
-enum restore_answer restore_report_ask(const struct reporter *out, bool offers_release,
-				       bool stops_unanswered)
-{
-	/* The words are in the order of enum restore_answer. */
-	const char *const answers[] = {"no", "yes", offers_release ? "release" : NULL, NULL};
-	const struct question question = {
-		offers_release ? "Restore all the same? [y]es, [n]o, or with the backup's [r]elease"
-			       : "Restore all the same? [y]es, [n]o",
-		answers, stops_unanswered ? "stopping" : "restoring", QUESTION_COUNTDOWN_S};
-
-	if (!question_is_possible(out))
-		return RESTORE_GO_ON;
-	int answer = question_ask(&question);
-
-	if (answer == QUESTION_UNANSWERED)
-		return stops_unanswered ? RESTORE_STOP : RESTORE_GO_ON;
-	return (enum restore_answer)answer;
 }

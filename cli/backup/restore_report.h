@@ -16,11 +16,3 @@ char *restore_report_no_backup(const struct restore_row *row);
 
 /** Names the node's own folders that a restore which has ended did not change. */
 void restore_report_own_paths(const struct reporter *out, const Pb__VolumeStatusReply *status);
-
-enum restore_answer { RESTORE_STOP, RESTORE_GO_ON, RESTORE_WITH_RELEASE };
-/**
- * Asks a person whether to restore in spite of the warnings. A script is not asked, and goes on. So does
- * a command whose question nobody answers, unless `stops_unanswered`.
- */
-enum restore_answer restore_report_ask(const struct reporter *out, bool offers_release,
-				       bool stops_unanswered);

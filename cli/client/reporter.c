@@ -46,17 +46,6 @@ void reporter_print_error(const struct reporter *r, const struct sw_error *err)
 	fprintf(r->err, "swarmctl: %s: %s\n", r->command, err->msg);
 }
 
-bool reporter_confirm(const struct reporter *r, const char *question)
-{
-	char answer[16] = "y";
-
-	fprintf(r->out, "%s [y/N] %s", question, r->says_yes ? "y\n" : "");
-	fflush(r->out);
-	if (!r->says_yes && fgets(answer, sizeof answer, stdin) == NULL)
-		return false;
-	return *answer == 'y' || *answer == 'Y';
-}
-
 bool reporter_omits_service(const struct reporter *r, const char *name)
 {
 	return r->is_brief && r->changed_services != NULL &&

@@ -18,7 +18,7 @@ enum {
 	EXIT_UNREACHABLE = 4, /* no manager or agent could be reached */
 	EXIT_PAUSED = 5,      /* an update failed, and awaits an operator's decision */
 	EXIT_ROLLED_BACK = 6, /* an update failed, and was rolled back */
-	EXIT_REFUSED = 7,     /* a deploy has risks, and was told to refuse them */
+	EXIT_REFUSED = 7,     /* a risk was refused, or silence has stopped the command */
 	EXIT_INTERRUPTED = 130,
 };
 
@@ -45,7 +45,5 @@ void reporter_warn(const struct reporter *r, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
 /** Prints an error in the form in which a command ends with one. */
 void reporter_print_error(const struct reporter *r, const struct sw_error *err);
-/** Asks a question whose answer is no by default. */
-bool reporter_confirm(const struct reporter *r, const char *question);
 /** Whether the output leaves the service out, because it is brief and the deploy has not changed it. */
 bool reporter_omits_service(const struct reporter *r, const char *name);

@@ -467,6 +467,21 @@ static int check_none_is_paused(const struct compose_view *v, const struct batch
 	return 0;
 }
 
+/* In "swarmctl kill $EMPTY", a list of services may have been meant, as Docker's `kill` needs one. */
+static int confirm_whole_project(struct cli *cli, const char *verb, const char *project,
+				 struct sw_error *err)
+{
+	if (!cli->omits_compose || cli->n_args > 0)
+		return 0;
+	sw_autofree char *text =
+		sw_asprintf("No service is named, so this is about all of %s. %s its containers?",
+			    project, verb);
+
+	if (!cli_confirm(cli, ASK_WHOLE_PROJECT, text))
+		return sw_fail(err, SW_ECANCELED, "nothing was changed");
+	return 0;
+}
+
 static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
 {
 	bool is_start = action == PB__TASK_ACTION__TASK_ACTION_START,
@@ -493,6 +508,9 @@ static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
 	batch_add_hooks(&b, cli, &v, action);
 	if (b.n == 0)
 		cli_warn("project %s has no such container here", v.name);
+	if (action == PB__TASK_ACTION__TASK_ACTION_KILL && b.n > 0 &&
+	    confirm_whole_project(cli, "Kill", v.name, err) != 0)
+		return err->code;
 	if (is_start && check_none_is_paused(&v, &b, err) != 0)
 		return err->code;
 	cli_reporter(cli)->is_quiet = true; /* waiting for a dependency shows no progress */
@@ -635,7 +653,7 @@ static bool confirm_removal(struct cli *cli, const struct compose_view *v, const
 		return true;
 	}
 	sw_buf_add_str(&question, ". Are you sure?");
-	return cli_confirm(cli, sw_buf_str(&question));
+	return cli_confirm(cli, ASK_REMOVE_CONTAINERS, sw_buf_str(&question));
 }
 
 int cmd_compose_rm(struct cli *cli, struct sw_error *err)
@@ -665,6 +683,9 @@ int cmd_compose_rm(struct cli *cli, struct sw_error *err)
 		fputs("No stopped containers\n", reporter_progress(cli_reporter(cli)));
 		return 0;
 	}
+	/* Without the option, the next question lists the containers. */
+	if (cli_flag_is_on(cli, "force") && confirm_whole_project(cli, "Remove", v.name, err) != 0)
+		return err->code;
 	if (!confirm_removal(cli, &v, &b))
 		return sw_fail(err, SW_ECANCELED,
 			       "nothing was removed; to skip the question, use -f");

@@ -25,19 +25,15 @@ static char *format_lost_managers(const Pb__RecoverReply *r)
 	return names;
 }
 
-static bool ask_for_confirmation(const char *lost_managers)
+static bool ask_for_confirmation(struct cli *cli, const char *lost_managers)
 {
-	char line[16];
-
 	printf("WARNING! This manager will continue alone, from its own copy of the state.\n"
 	       "  - Every other manager, reachable or not, will become a worker\n"
 	       "  - Changes that only other managers know about will be lost\n"
 	       "Unreachable managers: %s\n"
-	       "If you can restart an unreachable manager, do that instead.\n"
-	       "Are you sure you want to continue? [y/N] ",
+	       "If you can restart an unreachable manager, do that instead.\n",
 	       lost_managers);
-	fflush(stdout);
-	return fgets(line, sizeof line, stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
+	return cli_confirm(cli, ASK_RECOVER_CLUSTER, "Are you sure you want to continue?");
 }
 
 /* Waits for the recovered manager to restart and elect itself leader. */
@@ -84,7 +80,7 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 		       preview->last_index, preview->term, lost_managers);
 		return 0;
 	}
-	if (!cli_flag_is_on(cli, "force") && !ask_for_confirmation(lost_managers))
+	if (!cli_flag_is_on(cli, "force") && !ask_for_confirmation(cli, lost_managers))
 		return sw_fail(err, SW_ECANCELED, "nothing was changed");
 	request.dry_run = false;
 	rc = client_call(c, METHOD_Recover, &request.base, &final_reply, err);

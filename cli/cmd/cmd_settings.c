@@ -10,6 +10,7 @@
 #include "cli/output/describe.h"
 #include "proto/cluster.h"
 #include "proto/entry.h"
+#include "proto/format_features.h"
 #include "proto/format_version.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
@@ -128,6 +129,14 @@ static int set_autolock(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	(void)err;
 	c->autolock = !sw_streq(value, "false");
+	return 0;
+}
+
+static int set_unanswered(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	if (!sw_streq(value, "stop") && !sw_streq(value, "continue"))
+		return sw_fail(err, SW_EINVAL, "expected stop or continue, not \"%s\"", value);
+	c->stops_unanswered = sw_streq(value, "stop");
 	return 0;
 }
 
@@ -375,6 +384,7 @@ static const struct {
 	{"addr-pool-add", add_pool},
 	{"data-format-upgrade", set_format_upgrade},
 	{"autolock", set_autolock},
+	{"unanswered", set_unanswered},
 	{"encrypt-ingress", set_encrypt_ingress},
 	{"entry-address", clear_entry_addresses},
 	{"entry-address", add_entry_address},
@@ -451,6 +461,9 @@ static int try_update(struct cli *cli, struct sw_error *err)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "--http-eab-secret needs format version 0.3: see \"swarmctl cluster "
 			     "inspect\"");
+	if (rc == 0 && cluster_reply->cluster->stops_unanswered)
+		rc = format_require(format_version_of_cluster(cluster_reply->cluster),
+				    FEATURE_UNANSWERED_STOP, "--unanswered stop", err);
 	if (rc == 0) {
 		request.cluster = cluster_reply->cluster;
 		rc = client_call(client, METHOD_ClusterUpdate, &request.base, &update_reply, err);

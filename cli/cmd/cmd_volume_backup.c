@@ -12,6 +12,7 @@
 #include "cli/cmd/volume_data.h"
 #include "cli/names/offer.h"
 #include "cli/output/human.h"
+#include "cli/output/question.h"
 #include "proto/backup_rules.h"
 #include "proto/backup_snapshot.h"
 #include "proto/format_features.h"
@@ -423,22 +424,18 @@ static bool warn_about_scope(const Pb__VolumeBackupsReply *r, const struct resto
 	return needs_consent;
 }
 
-static int ask_for_consent(const struct cli *cli, struct sw_error *err)
+static int ask_for_consent(struct cli *cli, enum question_id id, struct sw_error *err)
 {
-	char answer[16] = "";
+	const struct question question = {id, "Restore all the same?", cli->client};
+	enum answer answer = question_ask(cli_reporter(cli), &question);
 
-	if (cli_flag_is_on(cli, "yes"))
-		return 0;
-	if (!isatty(STDIN_FILENO))
+	if (answer == ANSWER_UNASKED)
 		return sw_fail(err, SW_EPRECOND,
 			       "nothing was restored, because more than %s would change and there "
 			       "is no terminal to ask on: pass --yes, or restore it alone with "
 			       "--as NAME",
 			       cli->args[0]);
-	fputs("Restore all the same? [y/N] ", stderr);
-	if (fgets(answer, sizeof answer, stdin) == NULL || (*answer != 'y' && *answer != 'Y'))
-		return sw_fail(err, SW_ECANCELED, "nothing was restored");
-	return 0;
+	return answer == ANSWER_YES ? 0 : sw_fail(err, SW_ECANCELED, "nothing was restored");
 }
 
 static int review_table(struct cli *cli, const Pb__VolumeBackupsReply *r, struct restore_table *t,
@@ -453,11 +450,8 @@ static int review_table(struct cli *cli, const Pb__VolumeBackupsReply *r, struct
 	if (replaces_nothing)
 		return 0;
 	if (warn_about_scope(r, t))
-		return ask_for_consent(cli, err);
-	if (concerns_a_person && restore_report_ask(cli_reporter(cli), /* offers_release */ false,
-						    /* stops_unanswered */ false) != RESTORE_GO_ON)
-		return sw_fail(err, SW_ECANCELED, "nothing was restored");
-	return 0;
+		return ask_for_consent(cli, ASK_INCOMPLETE_BACKUP, err);
+	return concerns_a_person ? ask_for_consent(cli, ASK_DOUBTFUL_BACKUP, err) : 0;
 }
 
 int cmd_volume_restore(struct cli *cli, struct sw_error *err)

@@ -85,6 +85,8 @@ static const struct cli_option join_options[] = {
 		{"dispatcher-heartbeat", 0, "DURATION",                                           \
 		 "Interval between node heartbeats (default 1s)"},                                \
 		{"autolock", 0, NULL, "Require an unlock key to start a manager after a reboot"}, \
+		{"unanswered", 0, "ACTION",                                                       \
+		 "When a question's countdown ends: continue (default) or stop"},                 \
 		{"cert-expiry", 0, "DURATION",                                                    \
 		 "Validity period of node certificates (default 2160h)"},                         \
 	{                                                                                         \

@@ -221,19 +221,13 @@ static int check_node(const struct carry_check *check, const Pb__CarryList *carr
 	return 0;
 }
 
-static bool will_ask(const struct carry_check *check)
-{
-	return check->may_ask && question_is_possible(check->out);
-}
-
 /* A script has said what it wants, so only a person can stop the copy. */
-static int confirm(struct sw_error *err)
+static int confirm(const struct carry_check *check, struct sw_error *err)
 {
-	static const char *const answers[] = {"no", "yes", NULL};
-	static const struct question question = {"Copy the files all the same? [y]es, [n]o",
-						 answers, "going on", QUESTION_COUNTDOWN_S};
+	const struct question question = {ASK_REPLACE_FILES, "Copy the files all the same?",
+					  check->client};
 
-	if (question_ask(&question) == QUESTION_STOP)
+	if (question_ask(check->out, &question) != ANSWER_YES)
 		return sw_fail(err, SW_ECANCELED, "nothing was changed");
 	return 0;
 }
@@ -250,7 +244,7 @@ int carry_check_list(const struct carry_check *check, const Pb__CarryList *carri
 		    check_node(check, carries, node_id, &replaces_files, err) != 0)
 			return err->code;
 	}
-	return replaces_files && will_ask(check) ? confirm(err) : 0;
+	return replaces_files && check->may_ask ? confirm(check, err) : 0;
 }
 
 int carry_check_plan(const struct carry_check *check, const Pb__StackApplyReply *plan,
@@ -263,9 +257,9 @@ int carry_check_plan(const struct carry_check *check, const Pb__StackApplyReply 
 	reporter_warn(check->out,
 		      "--carry-data: the managers' release is older than 0.5. It does not check "
 		      "for room, and may also copy the files of mounts that changed long ago");
-	if (!will_ask(check))
+	if (!check->may_ask || !question_is_possible(check->out))
 		return 0;
 	for (size_t i = 0; i < plan->n_notes; i++)
 		reporter_warn(check->out, "%s", plan->notes[i]);
-	return confirm(err);
+	return confirm(check, err);
 }

@@ -154,7 +154,7 @@ static size_t count_carriable(const Pb__RiskTerms *terms, const struct news *new
 	return n;
 }
 
-enum verdict { VERDICT_STOP = QUESTION_STOP, VERDICT_GO_ON, VERDICT_CARRY, VERDICT_REFUSE };
+enum verdict { VERDICT_STOP, VERDICT_GO_ON, VERDICT_CARRY, VERDICT_REFUSE };
 
 static void record_verdict(Pb__RiskTerms *terms, const struct news *news, enum verdict verdict)
 {
@@ -182,23 +182,27 @@ bool review_may_refuse(const struct review *r)
 
 static enum verdict ask(const struct review *r, const struct news *news, enum verdict fallback)
 {
-	static const char *const two_answers[] = {"no", "yes", NULL};
-	static const char *const three_answers[] = {"no", "yes", "carry", NULL};
-	struct question question = {
-		.prompt = "Go on all the same? [y]es, [n]o",
-		.answers = two_answers,
-		.fallback = fallback == VERDICT_GO_ON ? "going on" : "stopping",
-		.countdown_s = QUESTION_COUNTDOWN_S,
-	};
+	struct question question = {fallback == VERDICT_GO_ON ? ASK_RISK : ASK_REFUSED_RISK,
+				    "Go on all the same?", r->client};
 
 	if (count_carriable(r->terms, news) > 0) {
-		question.prompt =
-			"Go on? [c]arry the data to its new place first, [y]es without it, [n]o";
-		question.answers = three_answers;
+		question.text = "Go on?";
+		question.third_answer = "carry";
+		question.choices =
+			"[c]arry the data to its new place first, [y]es without it, [n]o";
 	}
-	int answer = question_ask(&question);
-
-	return answer == QUESTION_UNANSWERED ? fallback : (enum verdict)answer;
+	switch (question_ask(r->out, &question)) {
+	case ANSWER_YES:
+		return VERDICT_GO_ON;
+	case ANSWER_THIRD:
+		return VERDICT_CARRY;
+	case ANSWER_NO:
+		return VERDICT_STOP;
+	case ANSWER_UNASKED:
+	case ANSWER_SILENCE:
+		break;
+	}
+	return VERDICT_REFUSE;
 }
 
 static void show(const struct review *r, const struct news *news, bool is_warning)
@@ -240,6 +244,18 @@ static int refuse(const struct reporter *out, enum risk_policy policy, struct sw
 		       "on all the same, add --yes");
 }
 
+static int refuse_for_missing_file(const struct reporter *out, const char *file,
+				   struct sw_error *err)
+{
+	if (out->exit_status != NULL)
+		*out->exit_status = EXIT_REFUSED;
+	return sw_fail(
+		err, SW_EPRECOND,
+		"nothing was changed, because the last deploy had \"x-swarm-risks: refuse\", "
+		"and this one lacks its file %.200s. To go on all the same, add --yes",
+		file);
+}
+
 static int fail_to_judge(enum risk_policy policy, struct sw_error *err)
 {
 	return sw_fail(err, SW_EPRECOND,
@@ -254,7 +270,10 @@ int review_decide(struct review *r, const Pb__RiskReport *report, struct sw_erro
 	sw_auto(news) struct news news = find_news(terms_of(r), report);
 	bool may_ask = r->policy == RISKS_ASK_OR_WARN || r->policy == RISKS_ASK_OR_REFUSE;
 	bool asks = may_ask && question_is_possible(r->out);
-	enum verdict verdict = review_may_refuse(r) ? VERDICT_REFUSE : VERDICT_GO_ON;
+	bool inherits_refusal =
+		r->policy == RISKS_ASK_OR_WARN && report != NULL && report->n_refusing_files > 0;
+	enum verdict verdict =
+		review_may_refuse(r) || inherits_refusal ? VERDICT_REFUSE : VERDICT_GO_ON;
 
 	if (report == NULL && verdict == VERDICT_REFUSE)
 		return fail_to_judge(r->policy, err);
@@ -265,6 +284,8 @@ int review_decide(struct review *r, const Pb__RiskReport *report, struct sw_erro
 		show_data(r, &news);
 		verdict = ask(r, &news, verdict);
 	}
+	if (verdict == VERDICT_REFUSE && inherits_refusal)
+		return refuse_for_missing_file(r->out, report->refusing_files[0], err);
 	if (verdict == VERDICT_REFUSE)
 		return refuse(r->out, r->policy, err);
 	if (verdict == VERDICT_STOP)
@@ -349,6 +370,23 @@ int review_settle(struct review *r, struct sw_error *err)
 		return check_copies(r, plan, /* may_ask */ true, err);
 	}
 	return fail_as_restless(err);
+}
+
+int review_preview(struct review *r, struct sw_error *err)
+{
+	sw_automsg Pb__StackApplyReply *plan = NULL;
+
+	for (unsigned i = 0; i < DECISIONS_MAX; i++) {
+		if (make_dry_run(r, &plan, &(struct sw_error){0}) != 0)
+			break;
+		size_t n_carries = r->terms->n_carries;
+
+		if (review_decide(r, plan->risk_report, err) != 0)
+			return err->code;
+		if (r->terms->n_carries == n_carries)
+			break;
+	}
+	return 0;
 }
 
 /* Copies stop tasks as soon as the managers agree, and an older manager would not hold the call. */

@@ -45,6 +45,11 @@ int review_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *er
  * the managers would not undo if they refused the deploy.
  */
 int review_settle(struct review *r, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Decides on a dry run of a request that is not final, and leaves the outcome in `terms`. Fails only if
+ * the decision is to stop.
+ */
+int review_preview(struct review *r, struct sw_error *err) SW_MUST_CHECK;
 /** Makes the real call. Each risk is printed once. The caller frees *ret, even after an error. */
 int review_apply(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Only decides, for a change that is no deploy. `report` is NULL if the managers are too old. */

@@ -114,6 +114,17 @@ void risk_terms_add_pairs(Pb__RiskTerms *terms, char *const *pairs,
 	}
 }
 
+void risk_terms_add_agreed(Pb__RiskTerms *terms, const Pb__RiskTerms *earlier)
+{
+	size_t capacity = terms->n_accepted;
+
+	sw_grow(terms->accepted, capacity, terms->n_accepted + earlier->n_accepted);
+	for (size_t i = 0; i < earlier->n_accepted; i++)
+		terms->accepted[terms->n_accepted++] = earlier->accepted[i];
+	for (size_t i = 0; i < earlier->n_carries; i++)
+		msg_add(&terms->carries, &terms->n_carries, msg_clone(&earlier->carries[i]->base));
+}
+
 /* ---- files ---- */
 
 /* A shell gives a pipe such a path, with a number that may differ from run to run. */
@@ -137,6 +148,7 @@ void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *pro
 		return;
 	sw_autostrv char **paths = sw_strv_split(project->config_files, ',');
 
+	terms->refuses_risks = project->refuses_risks;
 	for (char **path = paths; *path != NULL; path++) {
 		if (is_nameless(*path))
 			continue;

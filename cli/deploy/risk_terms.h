@@ -14,5 +14,7 @@ enum { PAIR_FACTS = FACT_COPIES | FACT_PROJECT };
  */
 void risk_terms_add_pairs(Pb__RiskTerms *terms, char *const *pairs,
 			  const struct compose_result *project, const struct facts *facts);
+/** Adds the accepted keys and the pairs of `earlier`, but not its facts, which a build may outdate. */
+void risk_terms_add_agreed(Pb__RiskTerms *terms, const Pb__RiskTerms *earlier);
 /** Adds the names of the project's Compose files, as they are in any checkout of it. */
 void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *project);

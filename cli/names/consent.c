@@ -4,7 +4,6 @@
 #include "cli/output/question.h"
 
 enum { NAMES_BYTES_MAX = 1 << 20 };
-enum { ANSWER_YES = 1 };
 
 static bool reads_standard_input(const struct cli *cli)
 {
@@ -14,39 +13,29 @@ static bool reads_standard_input(const struct cli *cli)
 	return sw_strv_has(cli->args, "-");
 }
 
-static bool can_ask(struct cli *cli)
+static struct question make_question(const struct cli *cli, enum question_id id)
 {
-	struct reporter out = *cli_reporter(cli);
-
-	out.says_yes = false; /* --yes is about what was named, and here that is in doubt */
-	return reads_standard_input(cli) ? question_is_possible_beside_data(&out)
-					 : question_is_possible(&out);
-}
-
-static int ask_to_go_on(const struct cli *cli, const char *fallback)
-{
-	static const char *const answers[] = {"no", [ANSWER_YES] = "yes", NULL};
-
-	return question_ask(&(struct question){"Go on? [y]es, [n]o", answers, fallback,
-					       QUESTION_COUNTDOWN_S, reads_standard_input(cli)});
+	return (struct question){id, "Go on?", cli->client,
+				 .is_beside_data = reads_standard_input(cli)};
 }
 
 int consent_ask(struct cli *cli, char *const *names, bool is_pinned, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(NAMES_BYTES_MAX);
 	const char *context = cli_selected_context(cli);
+	const struct question question = make_question(cli, ASK_SHORT_NAME);
 
 	for (char *const *name = names; *name != NULL; name++)
 		sw_buf_addf(&list, "%s%s", name > names ? ", " : "", *name);
 	if (is_pinned)
 		sw_buf_addf(&list, " (with --context %s)", *context != 0 ? context : "default");
-	if (!can_ask(cli))
+	if (!question_will_be_asked(cli_reporter(cli), &question))
 		return sw_fail(err, SW_EPRECOND,
 			       "without a terminal to ask on, this command needs the full name: %s",
 			       sw_buf_str(&list));
 	fprintf(stderr, "In this project, \"%s\" would act on %s.\n", cli->command->name,
 		sw_buf_str(&list));
-	if (ask_to_go_on(cli, "stopping") != ANSWER_YES)
+	if (question_ask(cli_reporter(cli), &question) != ANSWER_YES)
 		return sw_fail(err, SW_ECANCELED, "nothing was changed");
 	return 0;
 }
@@ -56,12 +45,12 @@ int consent_to_namesake(struct cli *cli, const char *word, const char *full_name
 {
 	sw_autofree char *option =
 		context != NULL ? sw_asprintf(" (with --context %s)", context) : NULL;
+	const struct question question = make_question(cli, ASK_NAMESAKE);
 
 	cli_warn("this command uses what is really called %s, not this project's %s; for the "
 		 "project's, write %s%s",
 		 word, word, full_name, option ?: "");
-	/* A script may have a terminal, and its literal name must keep working. So only a no stops it. */
-	if (destroys && can_ask(cli) && ask_to_go_on(cli, "going on") == QUESTION_STOP)
+	if (destroys && question_ask(cli_reporter(cli), &question) != ANSWER_YES)
 		return sw_fail(err, SW_ECANCELED, "nothing was changed");
 	return 0;
 }

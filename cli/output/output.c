@@ -8,6 +8,7 @@
 #include "cli/output/ansi.h"
 #include "cli/output/filter.h"
 #include "cli/output/guard.h"
+#include "cli/output/question.h"
 #include "cli/output/table.h"
 #include "cli/output/terminal.h"
 #include "proto/ports.h"
@@ -253,7 +254,9 @@ char *cli_generate_name(const char *image)
 	return name;
 }
 
-bool cli_confirm(struct cli *cli, const char *question)
+bool cli_confirm(struct cli *cli, enum question_id id, const char *text)
 {
-	return reporter_confirm(cli_reporter(cli), question);
+	const struct question question = {id, text, cli->client};
+
+	return question_ask(cli_reporter(cli), &question) == ANSWER_YES;
 }

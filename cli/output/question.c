@@ -7,6 +7,8 @@
 #include "cli/client/dialect.h"
 #include "cli/output/ansi.h"
 #include "cli/output/guard.h"
+#include "proto/format_features.h"
+#include "proto/msg.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -20,7 +22,12 @@
 /* Another thread may take a signal, which then does not interrupt the wait for a key. */
 enum { TICK_MS = 100 };
 enum { KEY_CTRL_D = 4, KEY_CTRL_U = 21, KEY_ESCAPE = 27, KEY_DELETE = 127 };
-enum { STILL_OPEN = -2 }; /* beside the results of question_ask */
+enum { STILL_OPEN = -1 }; /* beside the values of enum answer */
+enum { LINE_MAX_BYTES = 256 };
+
+static char last_line[256]; /* for question_print_last_line, or empty */
+
+/* ---- who is there ---- */
 
 /* A terminal that does not control this process has no background. */
 static bool is_in_background(int fd)
@@ -32,14 +39,9 @@ static bool is_in_background(int fd)
 
 static bool may_show_question(const struct reporter *out)
 {
-	if (out->says_yes || !dialect()->asks_questions || !sw_is_empty(getenv("CI")))
+	if (!dialect()->asks_questions || !sw_is_empty(getenv("CI")))
 		return false;
 	return out->err == stderr && isatty(STDERR_FILENO);
-}
-
-bool question_is_possible(const struct reporter *out)
-{
-	return may_show_question(out) && isatty(STDIN_FILENO) && !is_in_background(STDIN_FILENO);
 }
 
 /* tcgetpgrp fails on any terminal but the controlling one, which is the one that /dev/tty opens. */
@@ -48,11 +50,49 @@ static bool shows_errors_in_foreground(void)
 	return tcgetpgrp(STDERR_FILENO) == getpgrp();
 }
 
-bool question_is_possible_beside_data(const struct reporter *out)
+/* While standard input is data, a person can still answer on the controlling terminal. */
+static bool has_person(const struct reporter *out, bool is_beside_data)
 {
+	if (!may_show_question(out))
+		return false;
 	if (isatty(STDIN_FILENO))
-		return question_is_possible(out);
-	return may_show_question(out) && shows_errors_in_foreground();
+		return !is_in_background(STDIN_FILENO);
+	return is_beside_data && shows_errors_in_foreground();
+}
+
+static bool has_audience(const struct reporter *out, const struct question *q)
+{
+	switch (question_rows[q->id].audience) {
+	case ASKS_PERSON:
+		return has_person(out, q->is_beside_data);
+	case ASKS_KEYBOARD:
+		return isatty(STDIN_FILENO);
+	case ASKS_SCREEN:
+		return isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
+	case ASKS_ANY_INPUT:
+		break;
+	}
+	return true;
+}
+
+static bool is_answered_by_option(const struct reporter *out, const struct question *q)
+{
+	return out->says_yes && !question_rows[q->id].ignores_yes;
+}
+
+bool question_is_possible(const struct reporter *out)
+{
+	return !out->says_yes && has_person(out, /* is_beside_data */ false);
+}
+
+bool question_will_be_asked(const struct reporter *out, const struct question *q)
+{
+	return !is_answered_by_option(out, q) && has_audience(out, q);
+}
+
+static uint64_t deadline_of(const struct question *q)
+{
+	return sw_mono_ms() + (uint64_t)(q->countdown_s ?: QUESTION_COUNTDOWN_S) * 1000;
 }
 
 /* Returns the descriptor that the answer is read from, or -1. The caller closes it. */
@@ -128,7 +168,8 @@ static void release_terminal(int fd, const struct saved_state *saved)
 /* ---- the dialog ---- */
 
 struct dialog {
-	const struct question *question;
+	const char *answers[4]; /* in the order of enum answer, and ending with NULL */
+	const char *fallback;   /* what happens without an answer, such as "going on" */
 	int keyboard_fd;
 	uint64_t deadline_ms; /* 0 once a key has stopped the countdown */
 	char typed[16];
@@ -147,7 +188,7 @@ static void draw(const struct dialog *d, unsigned seconds_left)
 {
 	clear_line();
 	if (d->deadline_ms != 0)
-		fprintf(stderr, "(%s in %u s; any key stops the countdown) ", d->question->fallback,
+		fprintf(stderr, "(%s in %u s; any key stops the countdown) ", d->fallback,
 			seconds_left);
 	else
 		fprintf(stderr, "> %.*s", (int)d->n_typed, d->typed);
@@ -156,7 +197,7 @@ static void draw(const struct dialog *d, unsigned seconds_left)
 
 static int submit(struct dialog *d)
 {
-	const char *const *answers = d->question->answers;
+	const char *const *answers = d->answers;
 
 	for (int i = 0; d->n_typed > 0 && answers[i] != NULL; i++)
 		if (strncmp(answers[i], d->typed, d->n_typed) == 0)
@@ -180,7 +221,7 @@ static int take_key(struct dialog *d, unsigned char key)
 	if (key == '\n' || key == '\r')
 		return submit(d);
 	if (key == KEY_CTRL_D)
-		return QUESTION_STOP;
+		return ANSWER_NO;
 	if (key == KEY_CTRL_U)
 		d->n_typed = 0;
 	else if ((key == KEY_DELETE || key == '\b') && d->n_typed > 0)
@@ -198,7 +239,7 @@ static int read_key(struct dialog *d)
 	if (n < 0 && (errno == EINTR || errno == EAGAIN))
 		return STILL_OPEN;
 	if (n <= 0)
-		return QUESTION_STOP; /* the terminal is gone */
+		return ANSWER_NO; /* the terminal is gone */
 	int result = take_key(d, key);
 
 	draw(d, 0);
@@ -219,8 +260,8 @@ static int await_answer(struct dialog *d)
 
 		if (d->deadline_ms != 0 && now_ms >= d->deadline_ms) {
 			clear_line();
-			fprintf(stderr, "No answer: %s.", d->question->fallback);
-			return QUESTION_UNANSWERED;
+			fprintf(stderr, "No answer: %s.", d->fallback);
+			return ANSWER_SILENCE;
 		}
 		unsigned seconds = d->deadline_ms != 0
 					   ? (unsigned)((d->deadline_ms - now_ms + 999) / 1000)
@@ -235,28 +276,159 @@ static int await_answer(struct dialog *d)
 	return result;
 }
 
-int question_ask(const struct question *q)
+/* What was typed before is discarded. */
+static enum answer hold_dialog(const struct question *q, enum outcome unanswered)
 {
 	sw_autoclose int fd = open_keyboard(q);
-	struct dialog d = {q, fd, sw_mono_ms() + (uint64_t)q->countdown_s * 1000};
+	struct dialog d = {
+		.answers = {"no", "yes", q->third_answer},
+		.fallback = unanswered == GOES_ON ? "going on" : "stopping",
+		.keyboard_fd = fd,
+		.deadline_ms = deadline_of(q),
+	};
 	struct saved_state saved;
 
-	SW_ASSERT(q->countdown_s > 0 && q->answers[0] != NULL);
 	fflush(stdout);
 	while (fd >= 0 && take_terminal(fd, &saved)) {
-		fprintf(stderr, "%s\n", q->prompt);
+		fprintf(stderr, "%s %s\n", q->text,
+			q->third_answer != NULL ? q->choices : "[y]es, [n]o");
 		int result = await_answer(&d);
 
 		release_terminal(fd, &saved);
 		int number = caught_signal;
 
 		if (number == 0)
-			return result;
+			return (enum answer)result;
 		(void)raise(number);
 		if (number != SIGTSTP)
-			return QUESTION_STOP;
+			return ANSWER_NO;
 		d.deadline_ms = 0; /* Ctrl-Z is a key too */
 	}
 	/* Whoever has suspended the question, and sent it to the background, has not agreed. */
-	return d.deadline_ms == 0 ? QUESTION_STOP : QUESTION_UNANSWERED;
+	return d.deadline_ms == 0 ? ANSWER_NO : ANSWER_SILENCE;
+}
+
+/* ---- Docker's prompt ---- */
+
+/* A read in the background would stop the process, so that waits until it is in the foreground. */
+static bool await_input(uint64_t deadline_ms)
+{
+	while (sw_mono_ms() < deadline_ms) {
+		struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+
+		if (poll(&input, is_in_background(STDIN_FILENO) ? 0 : 1, TICK_MS) > 0)
+			return true;
+	}
+	return false;
+}
+
+/* Reads single bytes, because the next line may be the answer to the next question. */
+static enum answer read_line(uint64_t deadline_ms)
+{
+	char first = 0, byte = 0;
+
+	for (size_t n_read = 0; byte != '\n' && n_read < LINE_MAX_BYTES;) {
+		if (!await_input(deadline_ms))
+			return ANSWER_SILENCE;
+		ssize_t n = read(STDIN_FILENO, &byte, 1);
+
+		if (n < 0 && (errno == EINTR || errno == EAGAIN))
+			continue;
+		if (n <= 0)
+			break;
+		if (n_read++ == 0)
+			first = byte;
+	}
+	return first == 'y' || first == 'Y' ? ANSWER_YES : ANSWER_NO;
+}
+
+static enum answer ask_for_line(FILE *f, const struct question *q)
+{
+	fprintf(f, "%s [y/N] ", q->text);
+	fflush(f);
+	enum answer answer = read_line(deadline_of(q));
+
+	if (answer != ANSWER_SILENCE)
+		return answer;
+	/* A half-typed answer would go to the shell. */
+	if (isatty(STDIN_FILENO) && !is_in_background(STDIN_FILENO))
+		(void)tcflush(STDIN_FILENO, TCIFLUSH);
+	fputs("\nNo answer: stopping.\n", f);
+	fflush(f);
+	return ANSWER_SILENCE;
+}
+
+/* ---- silence ---- */
+
+struct cluster_setting {
+	bool stops;
+	bool can_be_set;
+};
+
+/* A worker or an outage gives no setting. The row's outcome then applies, as before there was one. */
+static struct cluster_setting read_setting(struct client *client)
+{
+	const Pb__Empty request = PB__EMPTY__INIT;
+	sw_automsg Pb__ClusterReply *reply = NULL;
+	struct sw_error ignored;
+
+	if (client == NULL ||
+	    client_call(client, METHOD_ClusterGet, &request.base, &reply, &ignored) != 0 ||
+	    reply->cluster == NULL)
+		return (struct cluster_setting){0};
+	return (struct cluster_setting){
+		reply->cluster->stops_unanswered,
+		format_has(format_version_of_cluster(reply->cluster), FEATURE_UNANSWERED_STOP),
+	};
+}
+
+static enum answer ask_where_silence_goes_on(const struct reporter *out, const struct question *q)
+{
+	const struct cluster_setting setting = read_setting(q->client);
+	enum answer answer = hold_dialog(q, setting.stops ? REFUSES : GOES_ON);
+
+	if (answer != ANSWER_SILENCE)
+		return answer;
+	if (setting.stops) {
+		if (out->exit_status != NULL)
+			*out->exit_status = EXIT_REFUSED;
+		return ANSWER_NO;
+	}
+	snprintf(last_line, sizeof last_line, "Nobody answered, so this command %s.%s",
+		 question_rows[q->id].deed,
+		 setting.can_be_set ? " To stop instead, a full operator can run: swarmctl update "
+				      "--unanswered stop"
+				    : "");
+	return ANSWER_YES;
+}
+
+void question_print_last_line(FILE *f)
+{
+	if (*last_line == 0)
+		return;
+	fflush(stdout);
+	fprintf(f, "%s\n", last_line);
+	*last_line = 0;
+}
+
+enum answer question_ask(const struct reporter *out, const struct question *q)
+{
+	const struct question_row *row = &question_rows[q->id];
+	bool prompts_on_output = row->audience == ASKS_SCREEN || row->audience == ASKS_ANY_INPUT;
+
+	if (is_answered_by_option(out, q)) {
+		if (prompts_on_output && has_audience(out, q))
+			fprintf(out->out, "%s [y/N] y\n", q->text);
+		fflush(out->out);
+		return ANSWER_YES;
+	}
+	if (!has_audience(out, q))
+		return row->unasked == GOES_ON ? ANSWER_YES : ANSWER_UNASKED;
+	if (row->unanswered == GOES_ON) {
+		SW_ASSERT(row->audience == ASKS_PERSON);
+		return ask_where_silence_goes_on(out, q);
+	}
+	if (row->audience == ASKS_PERSON || (q->third_answer != NULL && question_is_possible(out)))
+		return hold_dialog(q, REFUSES);
+	return ask_for_line(prompts_on_output ? out->out : stderr, q);
 }

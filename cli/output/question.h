@@ -1,36 +1,44 @@
 /**
- * A question in the middle of a command that scripts run too. A script may have a terminal, so the
- * question ends by itself unless a person presses a key.
+ * Asks the questions of question_rows.h, and is the only code that reads their answers. A script may
+ * have a terminal or an open pipe, so a question ends by itself unless somebody responds.
  */
 #pragma once
 
+#include "cli/client/client.h"
 #include "cli/client/reporter.h"
-
-#include <stdint.h>
+#include "cli/output/question_rows.h"
 
 enum { QUESTION_COUNTDOWN_S = 60 };
 
 struct question {
-	const char *prompt; /* one short line, which names the answers */
-	/* Lowercase words, ending with NULL. Any beginning of one will do. The first means "stop". */
-	const char *const *answers;
-	const char *fallback; /* what happens without an answer, such as "going on" */
-	unsigned countdown_s;
+	enum question_id id;
+	const char *text; /* such as "Go on?" */
+	/* Tells whether the cluster has `--unanswered stop`. It is called only if a person is asked. */
+	struct client *client;
+	/* A lowercase word that only a person is offered, beside "yes" and "no"; or NULL. */
+	const char *third_answer;
+	const char *choices; /* names all three answers, if there is a third */
 	bool is_beside_data; /* standard input may be the command's data, and is then left unread */
+	unsigned countdown_s; /* 0 means QUESTION_COUNTDOWN_S */
 };
 
-enum { QUESTION_UNANSWERED = -1, QUESTION_STOP = 0 };
+enum answer {
+	ANSWER_NO,
+	ANSWER_YES, /* also if the row goes on without an answer */
+	ANSWER_THIRD,
+	ANSWER_UNASKED, /* nobody could be asked, and the row then refuses */
+	ANSWER_SILENCE, /* the time is up, and the row then refuses */
+};
 
 /** Whether a person may be there to answer, and has not said yes to everything. */
 bool question_is_possible(const struct reporter *out);
+/** Whether question_ask would put this question to somebody. */
+bool question_will_be_asked(const struct reporter *out, const struct question *q);
 /**
- * The same for a command that reads its data from standard input. A person can still answer if standard
- * error is the controlling terminal. The question must have `is_beside_data`.
+ * Asks if the row's audience is there, and otherwise returns the row's outcome. The end of the input
+ * means no. So does silence on a cluster that has `--unanswered stop`, which also sets the exit status.
+ * A signal takes its usual effect once the terminal's settings are restored.
  */
-bool question_is_possible_beside_data(const struct reporter *out);
-/**
- * Asks on standard error, and returns the index of the answer, or QUESTION_UNANSWERED if the countdown
- * ends. What was typed before is discarded. The end of the input means QUESTION_STOP. A signal takes
- * its usual effect once the terminal's settings are restored.
- */
-int question_ask(const struct question *q);
+enum answer question_ask(const struct reporter *out, const struct question *q);
+/** If the command has gone on without an answer, says so. Call this after all its other output. */
+void question_print_last_line(FILE *f);

@@ -87,6 +87,7 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 	to->format_upgrade_on_hold = from->format_upgrade_on_hold;
 	to->format_version = from->format_version;
 	to->autolock = from->autolock;
+	to->stops_unanswered = from->stops_unanswered;
 	to->snapshot_interval = from->snapshot_interval ?: to->snapshot_interval;
 	if (*from->written != 0)
 		msg_set_str(&to->written, from->written);

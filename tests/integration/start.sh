@@ -46,6 +46,10 @@ on_laptop() { nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir/home" P
 start() { on_laptop timeout 300 "my clone/deploy/start" "$@"; }
 # shellcheck disable=SC2086
 start_n1() { start root@n1 -- --method archive --skip-check clock $SWARM_INIT_OPTIONS "$@"; }
+start_n1_at_terminal() {
+	on_laptop timeout 300 script -qec \
+		"'my clone/deploy/start' root@n1 -- --method archive --skip-check clock $SWARM_INIT_OPTIONS" /dev/null
+}
 touch builds
 count_builds() { wc -l <builds; }
 has_said() { grep -aq "$1" start.log; }
@@ -80,9 +84,11 @@ check "it goes on to init, which refuses the option" exits_with 1 wait $!
 check "and says what to do" has_said "It will not build again"
 
 echo "== the cluster"
-check "the next run creates it" start_n1
+check "the next run creates it" start_n1_at_terminal
 cp out start.log
 check "and selects its context" has_said "Context n1 is selected"
+check "it says that silence changes nothing there" has_said "nobody answers changes nothing"
+check "and has set that" output_matches '"StopsUnanswered": true' on_laptop swarmctl cluster inspect
 check "it has no advice about the PATH" output_lacks PATH cat start.log
 check "there was no further build" output_is 2 count_builds
 check "swarmctl is on the PATH" output_matches "n1 .*Leader" on_laptop swarmctl node ls

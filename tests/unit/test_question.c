@@ -1,41 +1,23 @@
 // links: cli_output
-/* Tests a deploy's question on a real terminal. Each case runs in a process that the terminal controls. */
-#include "base/buf.h"
+/* Tests the questions on a real terminal. Each case runs in a process that the terminal controls. */
+#include "base/fs.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "cli/client/dialect.h"
 #include "cli/output/question.h"
+#include "tests/unit/terminal_fixture.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
 #include <fcntl.h>
-#include <poll.h>
-#include <pty.h>
-#include <signal.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/wait.h>
-#include <unistd.h>
-#include <utmp.h>
 
-enum { TIMEOUT_MS = 60000, LONG_S = 600 };
+enum { LONG_S = 600 };
 enum { STATUS_OF_STOP = 10 }; /* a child exits with this plus the result of its question */
-
-struct session {
-	int master, slave;
-	pid_t pid;
-	struct termios before;
-	char output[8192];
-	size_t n_output;
-};
 
 static int ask(unsigned countdown_s)
 {
-	static const char *const answers[] = {"no", "yes", "carry", NULL};
-	const struct question q = {"Go on?", answers, "going on", countdown_s};
+	const struct question q = {ASK_REFUSED_RISK, "Go on?", .third_answer = "carry",
+				   .choices = "[y]es, [n]o, [c]arry", .countdown_s = countdown_s};
 
-	return STATUS_OF_STOP + question_ask(&q);
+	return STATUS_OF_STOP + (int)question_ask(&(struct reporter){stdout, .err = stderr}, &q);
 }
 
 static int ask_patiently(void)
@@ -46,58 +28,6 @@ static int ask_patiently(void)
 static int ask_briefly(void)
 {
 	return ask(1);
-}
-
-static void start(struct session *s, int (*child)(void), const char *typed_ahead)
-{
-	*s = (struct session){0};
-	assert_int_equal(openpty(&s->master, &s->slave, NULL, NULL, NULL), 0);
-	assert_int_equal(tcgetattr(s->slave, &s->before), 0);
-	assert_int_equal(write(s->master, typed_ahead, strlen(typed_ahead)), strlen(typed_ahead));
-	if (*typed_ahead != 0) /* it reaches the other end a moment later */
-		assert_int_equal(poll(&(struct pollfd){s->slave, POLLIN}, 1, TIMEOUT_MS), 1);
-	fflush(NULL);
-	s->pid = fork();
-	assert_true(s->pid >= 0);
-	if (s->pid > 0)
-		return;
-	close(s->master);
-	signal(SIGINT, SIG_DFL);
-	signal(SIGHUP, SIG_DFL);
-	unsetenv("CI");
-	alarm(TIMEOUT_MS / 1000);
-	_exit(login_tty(s->slave) == 0 ? child() : 1);
-}
-
-static void expect(struct session *s, const char *text)
-{
-	while (strstr(s->output, text) == NULL) {
-		assert_int_equal(poll(&(struct pollfd){s->master, POLLIN}, 1, TIMEOUT_MS), 1);
-		ssize_t n = read(s->master, s->output + s->n_output,
-				 sizeof s->output - s->n_output - 1);
-
-		assert_true(n > 0);
-		s->n_output += (size_t)n;
-	}
-}
-
-static void type(const struct session *s, const char *keys)
-{
-	assert_int_equal(write(s->master, keys, strlen(keys)), strlen(keys));
-}
-
-/* Returns the child's status, as waitpid gives it. */
-static int finish(struct session *s)
-{
-	struct termios after;
-	int status;
-
-	assert_int_equal(waitpid(s->pid, &status, 0), s->pid);
-	assert_int_equal(tcgetattr(s->master, &after), 0);
-	assert_int_equal(after.c_lflag, s->before.c_lflag);
-	close(s->master);
-	close(s->slave);
-	return status;
 }
 
 static int finish_with_answer(struct session *s)
@@ -135,8 +65,8 @@ static void what_was_typed_ahead_neither_answers_nor_stops_the_countdown(void **
 
 	(void)state;
 	start(&s, ask_briefly, "y\n");
-	expect(&s, "No answer: going on.");
-	assert_int_equal(finish_with_answer(&s), QUESTION_UNANSWERED);
+	expect(&s, "No answer: stopping.");
+	assert_int_equal(finish_with_answer(&s), ANSWER_SILENCE);
 }
 
 static int ask_for_three_seconds(void)
@@ -211,25 +141,24 @@ static void only_a_person_is_asked(void **state)
 
 static int ask_beside_data(void)
 {
-	static const char *const answers[] = {"no", "yes", NULL};
-	const struct question q = {"Go on?", answers, "stopping", LONG_S, .is_beside_data = true};
+	const struct question q = {ASK_SHORT_NAME, "Go on?", .is_beside_data = true,
+				   .countdown_s = LONG_S};
 	const struct reporter out = {.err = stderr};
 	int terminal = dup(STDERR_FILENO), data[2], master, other_terminal;
 	char text[8];
 
 	if (pipe(data) != 0 || write(data[1], "no\n", 3) != 3 || dup2(data[0], STDIN_FILENO) < 0)
 		return 1;
-	if (may_ask() || !question_is_possible_beside_data(&out))
+	if (may_ask() || !question_will_be_asked(&out, &q))
 		return 2;
-	if (setenv("CI", "true", 1) != 0 || question_is_possible_beside_data(&out) ||
-	    unsetenv("CI") != 0)
+	if (setenv("CI", "true", 1) != 0 || question_will_be_asked(&out, &q) || unsetenv("CI") != 0)
 		return 3;
 	/* A transcript's terminal is like this one: it does not control the process. */
 	if (openpty(&master, &other_terminal, NULL, NULL, NULL) != 0 ||
-	    dup2(other_terminal, STDERR_FILENO) < 0 || question_is_possible_beside_data(&out) ||
+	    dup2(other_terminal, STDERR_FILENO) < 0 || question_will_be_asked(&out, &q) ||
 	    dup2(terminal, STDERR_FILENO) < 0)
 		return 4;
-	int answer = question_ask(&q);
+	int answer = (int)question_ask(&out, &q);
 
 	return read(STDIN_FILENO, text, sizeof text) == 3 ? STATUS_OF_STOP + answer : 5;
 }
@@ -287,11 +216,146 @@ static void the_background_is_neither_asked_nor_stopped(void **state)
 
 	(void)state;
 	start(&s, run_in_background, "");
-	assert_int_equal(finish_with_answer(&s), QUESTION_UNANSWERED);
+	assert_int_equal(finish_with_answer(&s), ANSWER_UNASKED);
 	start(&s, run_in_foreground, "");
 	expect(&s, "Go on?");
 	type(&s, "\032");
-	assert_int_equal(finish_with_answer(&s), QUESTION_STOP);
+	assert_int_equal(finish_with_answer(&s), ANSWER_NO);
+}
+
+/* ---- the table ---- */
+
+enum input {
+	NO_INPUT,
+	SILENT_PIPE,
+	PIPED_YES,
+	PIPED_NO,
+	SILENT_TERMINAL,
+	SILENT_TERMINAL_IN_CI,
+	TYPED_YES_IN_CI,
+	N_INPUTS,
+};
+
+/* A letter for each input: the command goes on (y), or it does not (n). Scripts depend on these. */
+static const struct {
+	const char *code, *outcomes;
+} released[N_QUESTIONS] = {
+	{"risk", "yyyyyyy"},
+	{"refused-risk", "nnnnnnn"},
+	{"replace-files", "yyyyyyy"},
+	{"doubtful-backup", "yyyyyyy"},
+	{"incomplete-backup", "nnnnnny"},
+	{"short-name", "nnnnnnn"},
+	{"namesake", "yyyyyyy"},
+	{"whole-project", "yyyyyyy"},
+	{"remove-containers", "nnynnny"},
+	{"adopt-copy", "nnynnny"},
+	{"promote-standby", "nnynnny"},
+	{"retire-node", "nnynnny"},
+	{"leave-cluster", "yyyynny"},
+	{"recover-cluster", "nnynnny"},
+};
+
+static enum question_id chosen_row;
+static enum input chosen_input;
+
+/* The pipe's other end stays open, as a script's does. */
+static bool pipe_in(const char *text)
+{
+	int fds[2];
+
+	return pipe(fds) == 0 && sw_write_all(fds[1], text, strlen(text)) == 0 &&
+	       dup2(fds[0], STDIN_FILENO) >= 0;
+}
+
+static bool connect_input(enum input input)
+{
+	switch (input) {
+	case NO_INPUT:
+		return freopen("/dev/null", "r", stdin) != NULL;
+	case SILENT_PIPE:
+		return pipe_in("");
+	case PIPED_YES:
+		return pipe_in("y\n");
+	case PIPED_NO:
+		return pipe_in("n\n");
+	case SILENT_TERMINAL:
+		return true;
+	default:
+		return setenv("CI", "1", 1) == 0;
+	}
+}
+
+static int ask_chosen_row(void)
+{
+	const struct question q = {chosen_row, "Go on?", .countdown_s = 1};
+
+	if (!connect_input(chosen_input))
+		return 1;
+	return STATUS_OF_STOP + (int)question_ask(&(struct reporter){stdout, .err = stderr}, &q);
+}
+
+static void each_row_has_its_released_outcomes(void **state)
+{
+	static struct session sessions[N_QUESTIONS];
+
+	(void)state;
+	for (chosen_input = 0; chosen_input < N_INPUTS; chosen_input++) {
+		for (chosen_row = 0; chosen_row < N_QUESTIONS; chosen_row++)
+			start(&sessions[chosen_row], ask_chosen_row,
+			      chosen_input == TYPED_YES_IN_CI ? "y\n" : "");
+		for (size_t i = 0; i < N_QUESTIONS; i++) {
+			int answer = finish_with_answer(&sessions[i]);
+
+			assert_in_range(answer, ANSWER_NO, ANSWER_SILENCE);
+			assert_string_equal(question_rows[i].code, released[i].code);
+			if ((answer == ANSWER_YES) != (released[i].outcomes[chosen_input] == 'y'))
+				fail_msg("%s gives %d for input %d", released[i].code, answer,
+					 chosen_input);
+		}
+	}
+}
+
+static int ask_twice(void)
+{
+	const struct question q = {ASK_ADOPT_COPY, "Go on?", .countdown_s = 1};
+	const struct reporter out = {stdout, .err = stderr};
+
+	if (!pipe_in("no\nyes, certainly and by all means\n") ||
+	    question_ask(&out, &q) != ANSWER_NO)
+		return 1;
+	return STATUS_OF_STOP + (int)question_ask(&out, &q);
+}
+
+static void each_line_of_a_pipe_answers_one_question(void **state)
+{
+	struct session s;
+
+	(void)state;
+	start(&s, ask_twice, "");
+	assert_int_equal(finish_with_answer(&s), ANSWER_YES);
+}
+
+static void the_manual_has_each_row(void **state)
+{
+	static const char *const audiences[] = {"a person", "a terminal", "a terminal",
+						"any input"};
+	static const char *const outcomes[] = {[REFUSES] = "stops", [GOES_ON] = "goes on"};
+	sw_autofree char *page = NULL;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(sw_read_file(SW_TEST_DATA "/../../docs/operate/risks.md", 1 << 20, &page,
+				      NULL, &err),
+			 0);
+	for (const struct question_row *r = question_rows; r < question_rows + N_QUESTIONS; r++) {
+		sw_autofree char *cells =
+			sw_asprintf("| `%s` | %s | %s | %s |", r->code, audiences[r->audience],
+				    outcomes[r->unasked], outcomes[r->unanswered]);
+
+		if (strstr(page, cells) == NULL)
+			fail_msg("the table of questions lacks: %s", cells);
+	}
 }
 
 int main(void)
@@ -304,6 +368,9 @@ int main(void)
 		cmocka_unit_test(only_a_person_is_asked),
 		cmocka_unit_test(piped_data_is_not_taken_for_the_answer),
 		cmocka_unit_test(the_background_is_neither_asked_nor_stopped),
+		cmocka_unit_test(each_row_has_its_released_outcomes),
+		cmocka_unit_test(each_line_of_a_pipe_answers_one_question),
+		cmocka_unit_test(the_manual_has_each_row),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
