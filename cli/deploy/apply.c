@@ -16,6 +16,7 @@ void deploy_fini(struct deploy *d)
 	build_outcome_fini(&d->builds);
 	free(d->commit);
 	sw_strv_free(d->selected_services);
+	msg_cleanup(&d->agreed);
 	msg_cleanup(&d->reply);
 }
 
@@ -26,7 +27,10 @@ struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *requ
 	bool file_refuses = d->project != NULL && d->project->refuses_risks;
 	Pb__RiskTerms *terms = msg_new(&pb__risk_terms__descriptor);
 
-	risk_terms_add_pairs(terms, d->intent->carries, d->project, facts);
+	if (d->agreed != NULL) /* its pairs include those of the options */
+		risk_terms_add_agreed(terms, d->agreed);
+	else
+		risk_terms_add_pairs(terms, d->intent->carries, d->project, facts);
 	if (d->project != NULL)
 		risk_terms_add_files(terms, d->project);
 	if (former != NULL)

@@ -31,6 +31,8 @@ struct deploy {
 	bool has_unresolved_image; /* a registry has not said what one of the tags names */
 	char *commit;
 	char **selected_services; /* the full names of those that the files have given to the request */
+	Pb__RiskTerms
+		*agreed; /* has what a person has accepted or chosen to carry before the builds */
 	Pb__StackApplyReply *reply;
 };
 void deploy_fini(struct deploy *d);
@@ -44,7 +46,8 @@ int deploy_load(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 int deploy_read(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Sends the project's files, builds and looks up its images, and puts their digests into its spec. What
- * can be refused early is refused before the builds. Nothing that containers use is changed.
+ * can be refused early is refused before the builds, and a person is asked about risks then.
+ * Nothing that containers use is changed.
  */
 int deploy_prepare(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -17,6 +17,14 @@ enum build_policy deploy_build_policy(const struct deploy *d);
 /** Whether this is a dry run that only asks the builders what they would build. */
 bool deploy_only_forecasts_builds(const struct deploy *d);
 struct project_terms deploy_project_terms(const struct deploy *d);
+/** In a dry run, this only forecasts the builds. */
+int deploy_build_images(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
+/** Puts the digests of the remaining images into the spec, and the ports that routes take from them. */
+int deploy_pin_images(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
+
+/* early_review.c */
+/** If a person is there and builds lie ahead, asks about a dry run's risks. Sets d->agreed. */
+int deploy_review_early(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 
 /* read.c */
 /** Brings what the specs depend on up to date, if it is older than `max_age_ms`. */

@@ -54,7 +54,7 @@ static int check_early(struct deploy *d, struct sw_error *err)
 				 err);
 }
 
-static int build_images(struct deploy *d, struct sw_error *err)
+int deploy_build_images(struct deploy *d, struct sw_error *err)
 {
 	struct build_terms terms = d->intent->build;
 
@@ -94,7 +94,7 @@ static int fill_route_ports(struct deploy *d, Pb__ServiceSpec *spec, struct sw_e
 	return 0;
 }
 
-static int pin_images(struct deploy *d, struct sw_error *err)
+int deploy_pin_images(struct deploy *d, struct sw_error *err)
 {
 	const struct deploy_intent *intent = d->intent;
 	struct resolver resolver = {d->client, d->out, deploy_latest_facts(d), intent->sends_logins,
@@ -131,8 +131,10 @@ static int send_logins(struct deploy *d, struct sw_error *err)
 int deploy_prepare(struct deploy *d, struct sw_error *err)
 {
 	if (request_fit(d, d->project->spec, err) != 0 || send_files(d, err) != 0 ||
-	    check_early(d, err) != 0 || build_images(d, err) != 0 ||
-	    deploy_read_after_builds(d, err) != 0 || pin_images(d, err) != 0)
+	    check_early(d, err) != 0 || deploy_review_early(d, err) != 0)
+		return err->code;
+	if (deploy_build_images(d, err) != 0 || deploy_read_after_builds(d, err) != 0 ||
+	    deploy_pin_images(d, err) != 0)
 		return err->code;
 	return send_logins(d, err);
 }

@@ -83,6 +83,8 @@ bool forecast_without_builder(struct service_image *image)
 
 	if (p->terms->is_read_only)
 		obstacle = "a read-only context may not compare sources";
+	else if (p->terms->asks_no_builder)
+		obstacle = "no builder was asked";
 	else if (!format_has(p->facts->format, FEATURE_BUILD_CHECKS))
 		obstacle = "comparing sources needs release 0.5 on all nodes";
 	if (obstacle == NULL)
