@@ -20,7 +20,7 @@ from .programs import push_images
 from .repository import PASSWORD, Repository
 
 NODES = ("n1", "n2")
-PATIENCE_S = 15
+PATIENCE_S, LONGEST_SILENCE_S = 15, 60
 JOIN_OPTIONS = ("--skip-check", "clock", "--advertise-addr")
 
 
@@ -104,12 +104,13 @@ class Site:
         process = subprocess.Popen(session + self.command_line(args, node), cwd=self.lab.work_dir, env=self.lab.env,
                                    stdin=theirs if self.has_terminal else subprocess.DEVNULL, stdout=theirs, stderr=theirs)
         os.close(theirs)
-        output, n_answered, questions, last_hope = b"", 0, [], time.monotonic()
+        output, n_answered, questions = b"", 0, []
+        last_hope = last_output = time.monotonic()
         try:
             for _ in polls(lambda: f"swarmctl {shlex.join(args)} has not ended:\n{printed.as_plain_text(output)}", 0):
                 if time.monotonic() > last_hope + PATIENCE_S:
                     last_hope = time.monotonic()
-                    if is_futile(printed.as_plain_text(output)):
+                    if last_hope > last_output + LONGEST_SILENCE_S or is_futile(printed.as_plain_text(output)):
                         process.send_signal(signal.SIGINT)
                 if not select.select([ours], [], [], 1)[0]:
                     continue
@@ -119,7 +120,7 @@ class Site:
                     chunk = b""
                 if not chunk:
                     break
-                output += chunk
+                output, last_output = output + chunk, time.monotonic()
                 question = self.has_terminal and printed.find_question(printed.as_plain_text(output[n_answered:]))
                 if question:
                     questions.append(question)

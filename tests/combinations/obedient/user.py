@@ -48,8 +48,8 @@ class User:
         return answer
 
     def is_futile(self, text: str) -> bool:
-        """Whether a command waits for a program that can't use its data, or for a node that is gone."""
-        if "has been down since" in text:
+        """Whether a command waits for a program that can't use its data, for a node that is gone, or for a move."""
+        if "has been down since" in text or "for one of them" in text:
             return True
         return "is restored" in text and ("non-zero exit" in text or bool(self.observer.refused()))
 
