@@ -20,7 +20,6 @@ class Observer:
         self.writes = Writes()
         self.releases: list[Project] = []  # each version of the file that the user has had
         self.deployed: dict[str, Project] = {}  # by service
-        self.owners: dict[str, str] = {}  # the project that last mounted each piece of data
         self.in_force = [Policies()]  # since the last look at the repository
         self.snapshots: list[Snapshot] = []
         self.writers: dict[tuple[str, str], int | None] = {}
@@ -59,9 +58,8 @@ class Observer:
         def settle(policy: Policy, earlier: Policy | None) -> Policy:
             return never_lower(policy, earlier or NO_POLICY) if goes_back else policy
 
-        of_data = {name: policy for name, policy in before.of_data.items() if self.owners[name] != project}
+        of_data = dict(before.of_data)  # data that is left behind goes on under its last policy
         for name, mount in self.mounts().items():
-            self.owners[name] = project
             of_data[name] = settle(frozenset(file.keep_at(mount.place) for file in files), before.of_data.get(name))
         own = settle(frozenset(file.keep for file in files), before.of_projects.get(project))
         self.in_force.append(Policies(of_data, before.of_projects | {project: own}))
