@@ -91,13 +91,14 @@ static int refuse_other_project(struct sending *s, const Pb__ProjectIdentity *kn
 		       s->cluster->project->n_sources == 0;
 	if (*ret_is_free)
 		return 0;
+	/* Only Compose's commands have -p, and this advice is for all that read the project. */
 	return sw_fail(
 		err, SW_EPRECOND,
 		"%s %.60s belongs to another project, deployed from %.150s. Give this one its own "
-		"name, with \"-p NAME\" or \"name:\" in its file. If it is the same project, "
-		"say so with \"-p %.60s\", or name it in a command that takes a stack",
+		"name, with \"name:\" in its file. If it is the same project, write "
+		"\"name: %.60s\" there, or put COMPOSE_PROJECT_NAME=%.60s before the command",
 		facts_stack_id(s->facts) != 0 ? "stack" : "the data of the removed stack", name,
-		checkout, name);
+		checkout, name, name);
 }
 
 static bool may_have_former_name(const struct compose_result *stack, const struct facts *facts)

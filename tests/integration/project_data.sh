@@ -49,7 +49,7 @@ check "it is gone" work_has "page settings"
 rm work/photo
 
 echo "== another project with the same name"
-refusal='belongs to another project, deployed from .*ann/shop. Give this one its own name, with "-p NAME"'
+refusal='belongs to another project, deployed from .*ann/shop. Give this one its own name, with "name:"'
 check "up is refused" output_matches "$refusal" from blog/shop not up
 check "down is refused" output_matches "$refusal" from blog/shop not laptop down
 
