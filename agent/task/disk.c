@@ -34,6 +34,17 @@ static const struct {
 
 #define RUNNING_OUT "is running out of disk space"
 
+struct consumer {
+	char *name;   /* such as "task web.1" */
+	char *remedy; /* a sentence that says how to get its space back */
+};
+
+static void consumer_fini(struct consumer *c)
+{
+	free(take_ptr(&c->name));
+	free(take_ptr(&c->remedy));
+}
+
 struct disk_monitor {
 	struct disk_monitor_env env;
 	struct sw_check *check;
@@ -45,8 +56,10 @@ struct disk_monitor {
 	/* state of the search */
 	struct sw_job job;
 	struct sw_strmap task_names; /* container ID -> its task's name */
+	struct sw_strmap
+		scalable_services; /* container ID -> its service's name, if it has replicas */
 	uint64_t deadline_ms;
-	char *largest_consumer;  /* describes the largest task or volume so far */
+	struct consumer largest; /* the largest task or volume so far */
 	uint64_t largest_amount; /* its files if inodes are scarcer, and otherwise its bytes */
 };
 
@@ -70,22 +83,55 @@ static enum disk_level measure_level(struct disk_monitor *d)
 /* ---- the search ---- */
 
 /*
- * Measures the directory `path`. If it is the largest so far, stores its size and description in
- * `d`. Takes ownership of the description.
+ * Measures the directory `path`. If it is the largest so far, stores its size and its consumer in
+ * `d`.
  */
-static void measure_candidate(struct disk_monitor *d, const char *path, char *owned_description)
+static void measure_candidate(struct disk_monitor *d, const char *path,
+			      struct consumer owned_consumer)
 {
 	struct sw_tree_usage usage = {0};
 
 	sw_measure_tree(open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), d->deadline_ms, &usage);
 	uint64_t amount = sw_disk_inodes_are_scarcer(&d->space) ? usage.n_files : usage.n_bytes;
 
-	if (amount > d->largest_amount) {
-		d->largest_amount = amount;
-		free(d->largest_consumer);
-		d->largest_consumer = take_ptr(&owned_description);
+	if (amount <= d->largest_amount) {
+		consumer_fini(&owned_consumer);
+		return;
 	}
-	free(owned_description);
+	d->largest_amount = amount;
+	consumer_fini(&d->largest);
+	d->largest = owned_consumer;
+}
+
+#define DELETE_FILES "To get that space back, delete files in "
+
+/* Replacing the task would free nothing, because an ended task keeps its files while it is history. */
+static struct consumer describe_container(const struct disk_monitor *d, const char *id)
+{
+	const char *service = sw_strmap_get(&d->scalable_services, id);
+	char *name = sw_asprintf("task %s", (char *)sw_strmap_get(&d->task_names, id));
+
+	if (service == NULL)
+		return (struct consumer){
+			name, sw_strdup(DELETE_FILES
+					"the container, or remove the container or its service")};
+	return (struct consumer){
+		name,
+		sw_asprintf(DELETE_FILES "the container, or discard the service's containers with "
+					 "\"swarmctl service scale %s=0\" and scale it up again",
+			    service)};
+}
+
+/* A volume without a task may be the database of a project that is down, so no deletion is advised. */
+static struct consumer describe_volume(const char *volume, const char *task_name)
+{
+	if (task_name != NULL)
+		return (struct consumer){
+			sw_asprintf("task %s (via volume %s)", task_name, volume),
+			sw_strdup(DELETE_FILES "that volume, or enlarge the disk")};
+	return (struct consumer){sw_asprintf("volume %s (not used by any task)", volume),
+				 sw_strdup("In its project's folder, \"swarmctl stack data\" says "
+					   "whether it is a leftover, and how to delete it")};
 }
 
 static void search_in_thread(struct sw_job *j)
@@ -104,9 +150,8 @@ static void search_in_thread(struct sw_job *j)
 				sw_asprintf("%s/containers/containers/%s/%s", d->env.state_dir,
 					    d->task_names.entries[i].key, subdirectories[k]);
 
-			measure_candidate(
-				d, path,
-				sw_asprintf("task %s", (char *)d->task_names.entries[i].value));
+			measure_candidate(d, path,
+					  describe_container(d, d->task_names.entries[i].key));
 		}
 	}
 	if (vol_list(d->env.volumes, &volumes, &ignored) != 0)
@@ -119,28 +164,32 @@ static void search_in_thread(struct sw_job *j)
 						? sw_strmap_get(&d->task_names, container_ids[0])
 						: NULL;
 
-		measure_candidate(
-			d, path,
-			task_name != NULL
-				? sw_asprintf("task %s (via volume %s)", task_name, *volume)
-				: sw_asprintf("volume %s (not used by any task)", *volume));
+		measure_candidate(d, path, describe_volume(*volume, task_name));
 		sw_strv_free(container_ids);
 	}
 	sw_strv_free(volumes);
 }
 
+/* What has under a fiftieth is not the cause, and somebody might delete it in vain. */
+enum { NOTABLE_DIVISOR = 50, DOMINANT_DIVISOR = 2 };
+
+/* Whether the largest consumer has at least that fraction of what is in use. */
+static bool consumer_has_share(const struct disk_monitor *d, uint64_t divisor)
+{
+	uint64_t in_use = sw_disk_inodes_are_scarcer(&d->space)
+				  ? d->space.total_inodes - d->space.free_inodes
+				  : d->space.used_bytes;
+
+	return d->largest.name != NULL && d->largest_amount >= in_use / divisor;
+}
+
 static void describe_consumer(const struct disk_monitor *d, const char *separator, int n_decimals,
 			      struct sw_buf *text)
 {
-	bool counts_files = sw_disk_inodes_are_scarcer(&d->space);
-	uint64_t in_use =
-		counts_files ? d->space.total_inodes - d->space.free_inodes : d->space.used_bytes;
-
-	/* What has under a fiftieth is not the cause, and somebody might delete it in vain. */
-	if (d->largest_consumer == NULL || d->largest_amount < in_use / 50)
+	if (!consumer_has_share(d, NOTABLE_DIVISOR))
 		return;
-	sw_buf_addf(text, "%s%s", separator, d->largest_consumer);
-	if (counts_files)
+	sw_buf_addf(text, "%s%s", separator, d->largest.name);
+	if (sw_disk_inodes_are_scarcer(&d->space))
 		sw_buf_addf(text, " has %" PRIu64 " files", d->largest_amount);
 	else
 		sw_buf_addf(text, " takes up %.*f GB", n_decimals, (double)d->largest_amount / 1e9);
@@ -168,8 +217,12 @@ static void warn_of_low_space(const struct disk_monitor *d)
 		sw_buf_addf(&text, "%s has %.2f of %.1f GB free", d->env.state_dir,
 			    (double)d->space.free_bytes / 1e9, (double)d->space.total_bytes / 1e9);
 	describe_consumer(d, ", and ", 2, &text);
-	sw_buf_add_str(&text,
-		       ". \"swarmctl image prune\" and \"swarmctl builder prune\" free some");
+	if (consumer_has_share(d, NOTABLE_DIVISOR))
+		sw_buf_addf(&text, ". %s", d->largest.remedy);
+	if (!consumer_has_share(d, DOMINANT_DIVISOR))
+		sw_buf_add_str(
+			&text,
+			". \"swarmctl image prune\" and \"swarmctl builder prune\" free some");
 	sw_trouble_set(RUNNING_OUT, sw_buf_str(&text));
 }
 
@@ -179,7 +232,8 @@ static void disk_on_search_done(struct sw_job *j)
 
 	d->searching = false;
 	sw_strmap_fini(&d->task_names, free);
-	d->task_names = (struct sw_strmap){0};
+	sw_strmap_fini(&d->scalable_services, free);
+	d->task_names = d->scalable_services = (struct sw_strmap){0};
 	warn_of_low_space(d); /* on a full disk too, or its end would be announced */
 	if (d->level == DISK_LOW) {
 		disk_monitor_clean_up(d);
@@ -192,8 +246,16 @@ static void disk_on_search_done(struct sw_job *j)
 static void record_task_name(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	struct disk_monitor *d = arg;
+	Pb__Container described;
+	struct sw_error ignored;
+	bool is_replica = a->task->slot != 0 &&
+			  tasks_describe(d->env.tasks, a->task->id, &described, &ignored) == 0 &&
+			  described.revision->task->standalone == NULL;
 
 	free(sw_strmap_set(&d->task_names, rt_container_id(c), task_display_name(a)));
+	if (is_replica)
+		free(sw_strmap_set(&d->scalable_services, rt_container_id(c),
+				   sw_strdup(a->service_name)));
 }
 
 static void start_search(struct disk_monitor *d)
@@ -201,7 +263,7 @@ static void start_search(struct disk_monitor *d)
 	d->searching = true;
 	d->reported_headroom = sw_disk_headroom(&d->space);
 	d->largest_amount = 0;
-	free(take_ptr(&d->largest_consumer));
+	consumer_fini(&d->largest);
 	if (d->level == DISK_FULL)
 		set_full_message(d);
 	tasks_for_each_container(d->env.tasks, record_task_name, d);

@@ -7,6 +7,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "tests/unit/frozen_time.h"
 #include "tests/unit/loop_time.h"
 
@@ -24,10 +25,11 @@
 
 static struct {
 	uint64_t free_bytes, total_bytes;
+	uint64_t used_bytes;
 	uint64_t free_inodes, total_inodes;
 	unsigned n_cleanups;
 	bool unreadable;
-} fake_disk = {.total_bytes = 100000 * MB};
+} fake_disk = {.total_bytes = 100000 * MB, .used_bytes = 10 * MB};
 
 /* ---- fakes for functions in the C library, libuv and the agent ---- */
 
@@ -36,7 +38,7 @@ int statvfs(const char *path, struct statvfs *s)
 	(void)path;
 	*s = (struct statvfs){.f_frsize = 1,
 			      .f_blocks = fake_disk.total_bytes,
-			      .f_bfree = fake_disk.total_bytes - 10 * MB,
+			      .f_bfree = fake_disk.total_bytes - fake_disk.used_bytes,
 			      .f_bavail = fake_disk.free_bytes,
 			      .f_files = fake_disk.total_inodes,
 			      .f_favail = fake_disk.free_inodes};
@@ -50,8 +52,21 @@ void tasks_for_each_container(const struct tasks *tasks,
 			      void *arg)
 {
 	(void)tasks;
-	cb(&(Pb__TaskAssignment){.service_name = "web"}, (const struct rt_container *)"a", arg);
-	cb(&(Pb__TaskAssignment){.service_name = "db"}, (const struct rt_container *)"b", arg);
+	cb(&(Pb__TaskAssignment){.service_name = "web", .task = &(Pb__Task){.slot = 1}},
+	   (const struct rt_container *)"a", arg);
+	cb(&(Pb__TaskAssignment){.service_name = "db", .task = &(Pb__Task){.slot = 0}},
+	   (const struct rt_container *)"b", arg);
+}
+
+int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
+		   struct sw_error *err)
+{
+	static Pb__TaskSpec spec = PB__TASK_SPEC__INIT;
+	static Pb__Revision revision = {.task = &spec};
+
+	(void)tasks, (void)task_id, (void)err;
+	ret->revision = &revision;
+	return 0;
 }
 
 const char *rt_container_id(const struct rt_container *c)
@@ -166,11 +181,72 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
+static const char *low_space_warning(void)
+{
+	static struct sw_trouble troubles[SW_TROUBLES_MAX];
+
+	for (size_t i = sw_trouble_list(troubles); i-- > 0;)
+		if (sw_streq(troubles[i].phrase, "is running out of disk space"))
+			return troubles[i].detail;
+	return "";
+}
+
+static void the_warning_says_how_to_get_the_space_back(void **state)
+{
+	static const struct {
+		const char *directory, *advice;
+		uint64_t used_bytes;
+		bool advises_prunes;
+	} rows[] = {
+		{"containers/containers/a/upper", "\"swarmctl service scale web=0\"", MB / 3},
+		{"containers/containers/a/upper", "\"swarmctl service scale web=0\"", MB, true},
+		{"containers/containers/b/upper", "remove the container or its service", MB / 3},
+		{"volumes/pgdata/_data", "delete files in that volume", MB / 3},
+		{"volumes/old_db/_data", "\"swarmctl stack data\"", MB / 3},
+		{"volumes/old_db/_data", "GB free. \"swarmctl image prune\"", 100 * MB, true},
+	};
+	static char content[256 << 10];
+	static uv_loop_t loop;
+	static struct sw_check c = {.kind = &kind};
+	char dir[] = "/tmp/test_disk.XXXXXX";
+	sw_autofree char *volumes_dir = sw_asprintf("%s/volumes", mkdtemp(dir));
+	struct disk_monitor_env env = {
+		.loop = &loop, .state_dir = dir, .hostname = "n1", .clean_up = clean_up};
+
+	(void)state;
+	uv_loop_init(&loop);
+	assert_int_equal(vol_store_open(volumes_dir, &env.volumes, NULL), 0);
+	vol_mark_used(env.volumes, "pgdata", "b");
+	sw_rand_secure_bytes(content, sizeof content);
+	fake_disk.total_bytes = 320 * MB;
+	fake_disk.total_inodes = 0;
+	c.part = disk_monitor_new(&env);
+	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+		sw_autofree char *directory = sw_asprintf("%s/%s", dir, rows[i].directory),
+				 *file = sw_asprintf("%s/file", directory);
+
+		assert_int_equal(sw_mkdir_p(directory, 0700, NULL), 0);
+		assert_int_equal(sw_write_file_nosync(file, content, sizeof content, 0600, NULL),
+				 0);
+		fake_disk.used_bytes = rows[i].used_bytes;
+		assert_string_equal(check_with(&loop, &c, 300 * MB), "");
+		assert_non_null(strstr(check_with(&loop, &c, 1), "is full"));
+		if (strstr(low_space_warning(), rows[i].advice) == NULL)
+			fail_msg("expected %s, got: %s", rows[i].advice, low_space_warning());
+		assert_int_equal(strstr(low_space_warning(), "prune") != NULL,
+				 rows[i].advises_prunes);
+		unlink(file);
+	}
+	vol_store_close(env.volumes);
+	assert_int_equal(sw_remove_tree(dir, NULL), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_full_disk_recovers_only_when_64_mb_is_free),
 		cmocka_unit_test(the_disk_full_message_says_what_uses_the_most_space),
+		cmocka_unit_test(the_warning_says_how_to_get_the_space_back),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
