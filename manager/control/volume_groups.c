@@ -8,9 +8,11 @@
 #include "manager/volumes/project_restore.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
+#include "proto/container.h"
 #include "proto/methods.h"
 #include "proto/msg_escape.h"
 #include "proto/volume_group.h"
+#include "proto/volume_name.h"
 
 enum { REPORT_MAX_BYTES = 64 << 10 };
 
@@ -64,14 +66,45 @@ int ctl_tx_for_stack_backup(struct control *c, struct store_tx *tx, const Protob
 			       err);
 }
 
+/*
+ * A deploy records which volumes are a project's, but a copy may never be deployed. Without these
+ * records, `down -v` would leave the original's data in its volumes, and `stack data` would not list it.
+ */
+static void declare_volumes_of_copy(struct control *c, struct store_tx *tx, const char *stack,
+				    const Pb__StackRestoreReply *reply)
+{
+	for (size_t i = 0; i < reply->n_data; i++) {
+		const char *name = reply->data[i]->to;
+		struct sw_error ignored;
+		bool is_named_volume = ctl_check_name("volume", name, &ignored) == 0 &&
+				       !volume_name_is_anonymous(name);
+
+		if (!is_named_volume || reply->data[i]->replaces ||
+		    store_tx_find_by_name(tx, PB__KIND__KIND_VOLUME, name) != NULL)
+			continue;
+		Pb__Volume *v = msg_new(&pb__volume__descriptor);
+
+		v->id = ctl_new_id(c);
+		v->spec = msg_new(&pb__volume_spec__descriptor);
+		msg_set_str(&v->spec->name, name);
+		msg_kv_set(&v->spec->labels, &v->spec->n_labels, STACK_LABEL, stack);
+		store_tx_create(tx, PB__KIND__KIND_VOLUME, v);
+	}
+}
+
 int ctl_tx_for_stack_restore(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__StackRestoreRequest *r = (const Pb__StackRestoreRequest *)m;
+	Pb__StackRestoreReply *begun = (Pb__StackRestoreReply *)reply;
+	bool is_copy = *r->new_name != 0;
+	int rc = ctl_check_name("stack", is_copy ? r->new_name : r->stack, err)
+			 ?: project_restore_request(tx, r, begun, err);
+	bool has_begun = rc == 0 && !r->dry_run && !r->cancel && !begun->was_under_way;
 
-	(void)c;
-	return ctl_check_name("stack", *r->new_name != 0 ? r->new_name : r->stack, err)
-		       ?: project_restore_request(tx, r, (Pb__StackRestoreReply *)reply, err);
+	if (has_begun && is_copy && !begun->is_deployed)
+		declare_volumes_of_copy(c, tx, r->new_name, begun);
+	return rc;
 }
 
 /* ---- progress, which only the leader's memory holds ---- */

@@ -5,6 +5,7 @@
 #include "manager/data/copies.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
+#include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
@@ -442,6 +443,26 @@ static void a_copy_never_gets_at_the_original(void **state)
 			    "No service of test mounts test_files now.\n");
 }
 
+/* Returns the project whose `down -v` deletes the volume. */
+static const char *owner_of(const char *volume)
+{
+	const Pb__Volume *v =
+		(const Pb__Volume *)store_find_by_name(w->store, PB__KIND__KIND_VOLUME, volume);
+
+	return v != NULL ? msg_kv_get(v->spec->labels, v->spec->n_labels, STACK_LABEL) : "nobody";
+}
+
+static void a_copy_owns_its_volumes_before_it_is_deployed(void **state)
+{
+	(void)state;
+	deploy("shop", SHOP);
+	assert_non_null(strstr(restore("dry_run: true new_name: \"test\" " BACKUP), "> test_rows"));
+	assert_string_equal(owner_of("test_rows"), "nobody");
+	assert_non_null(strstr(restore("new_name: \"test\" " BACKUP), "> test_rows"));
+	assert_string_equal(owner_of("test_rows"), "test");
+	assert_string_equal(owner_of("test_files"), "test");
+}
+
 static void a_restore_ends_the_backup_and_fails_as_a_whole(void **state)
 {
 	(void)state;
@@ -491,6 +512,7 @@ int main(void)
 		TEST(a_doubt_is_accepted_by_its_key),
 		TEST(shared_data_needs_consent),
 		TEST(a_copy_never_gets_at_the_original),
+		TEST(a_copy_owns_its_volumes_before_it_is_deployed),
 		TEST(a_restore_ends_the_backup_and_fails_as_a_whole),
 		TEST(a_client_before_release_0_5_does_not_end_the_backups),
 	};
