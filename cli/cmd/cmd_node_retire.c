@@ -25,6 +25,8 @@ struct departure {
 	bool is_for_good;      /* if not, only the data that holds tasks must leave */
 	bool was_manager;      /* before the command began */
 	bool has_judged_paths; /* that asks many nodes, so it is done once, before anything changes */
+	/* `retire` prints the whole list instead, and a list made from records has no users. */
+	bool names_unmounted_data;
 	Pb__DataListReply *list;
 };
 
@@ -92,6 +94,7 @@ static int fetch_list(struct departure *d, struct sw_error *err)
 	if (rc == 0 && !d->has_judged_paths)
 		node_judge_read_paths(d->cli, d->list);
 	d->has_judged_paths = true;
+	d->names_unmounted_data = rc == 0 && !d->is_for_good;
 	return rc == SW_EUNSUPP && !d->is_for_good ? make_list_from_records(d, err) : rc;
 }
 
@@ -195,6 +198,27 @@ size_t node_warn_of_sole_copies(struct client *c, const char *node, bool omits_d
 
 /* ---- the steps ---- */
 
+static void name_unmounted_data(const struct departure *d)
+{
+	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(1 << 20);
+
+	for (size_t i = 0; i < d->list->n_items; i++) {
+		const Pb__DataItem *item = d->list->items[i];
+		sw_autofree char *name = member_display_name(item->name);
+
+		if (has_fate(d, item, PB__FATE__FATE_MOVES) && item->n_users == 0)
+			sw_buf_addf(&names, "%s%s", names.len > 0 ? ", " : "", name);
+	}
+	if (names.len == 0)
+		return;
+	printf("No service mounts these now, but they move too, so that they are not lost with the "
+	       "node: %s\n"
+	       "In a project's folder, \"swarmctl stack data\" lists its leftovers, each with the "
+	       "command that deletes it.\n",
+	       sw_buf_str(&names));
+	fflush(stdout);
+}
+
 /* The node stays active meanwhile, so that the tasks of a move that fails can start on it again. */
 static int move_data(struct departure *d, struct sw_error *err)
 {
@@ -203,6 +227,8 @@ static int move_data(struct departure *d, struct sw_error *err)
 		const Pb__DataItem *item = rc == 0 ? find_item(d, PB__FATE__FATE_MOVES) : NULL;
 		sw_autofree char *name = item != NULL ? member_display_name(item->name) : NULL;
 
+		if (rc == 0 && i == 0 && d->names_unmounted_data)
+			name_unmounted_data(d);
 		if (name == NULL || (rc = volume_move(d->cli, name, "", err)) != 0)
 			return rc;
 	}

@@ -24,6 +24,7 @@ struct volume {
 	char **tasks;                 /* the tasks that use the volume */
 	const Pb__VolumeSpec *spec;   /* NULL unless the volume was declared with `volume create` */
 	const Pb__VolumeGroup *group; /* NULL unless it has been moved, mirrored or backed up */
+	bool is_held;                 /* by some container, even one that `tasks` leaves out */
 	bool is_directory;            /* of a stack; the nodes don't say which tasks use it */
 };
 
@@ -79,10 +80,59 @@ static int send_volumes_request(struct cli *cli, char **to_remove, Pb__UsageRepl
 	return ask_nodes(cli, &request, ret, err);
 }
 
-static void add_users(struct volume *v, const Pb__VolumeUsage *u)
+static bool may_mount(const Pb__ContainerSpec *c, const char *volume)
 {
+	for (size_t i = 0; i < c->n_mounts; i++) {
+		bool is_template = strstr(c->mounts[i]->source, "{{") != NULL;
+
+		if (is_template || sw_streq(c->mounts[i]->source, volume))
+			return true;
+	}
+	return false;
+}
+
+/* An ended task keeps its hold on a volume, and has the name of its successor, such as "db.1". */
+static bool has_moved_on(const char *task, const char *volume, const struct object_list *services)
+{
+	for (size_t i = 0; i < services->n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)services->items[i];
+		const char *rest = sw_skip_prefix(task, s->spec->name);
+		bool is_its_task =
+			rest != NULL &&
+			(*rest == 0 ||
+			 (*rest == '.' && sw_parse_u64(rest + 1, UINT32_MAX, &(uint64_t){0})));
+
+		if (is_its_task)
+			return !may_mount(s->spec->task->container, volume);
+	}
+	return false;
+}
+
+static bool may_have_former_users(const Pb__VolumeUsage *u)
+{
+	return u->being_released && !volume_name_is_anonymous(u->name);
+}
+
+/* The services are many, so they are listed only if has_moved_on needs them. */
+static int fetch_services_of_users(struct cli *cli, const Pb__UsageReply *r,
+				   struct object_list *ret, struct sw_error *err)
+{
+	for (size_t i = 0; i < r->n_nodes; i++)
+		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++)
+			if (may_have_former_users(r->nodes[i]->volumes[k]))
+				return cli_fetch_all(cli, PB__KIND__KIND_SERVICE, ret, err);
+	return 0;
+}
+
+/* `services` may be NULL for a directory, whose users never include ended tasks. */
+static void add_users(struct volume *v, const Pb__VolumeUsage *u,
+		      const struct object_list *services)
+{
+	v->is_held |= u->n_users > 0;
 	for (size_t i = 0; i < u->n_users; i++)
-		if (!sw_strv_has(v->tasks, u->users[i]))
+		if (!sw_strv_has(v->tasks, u->users[i]) &&
+		    !(services != NULL && may_have_former_users(u) &&
+		      has_moved_on(u->users[i], u->name, services)))
 			v->tasks = sw_strv_add(v->tasks, u->users[i]);
 }
 
@@ -96,11 +146,12 @@ static void collect_directories(struct sw_strmap *volumes, const Pb__UsageReply 
 
 			v->nodes = sw_strv_add(v->nodes, r->nodes[i]->node);
 			v->is_directory = true;
-			add_users(v, r->nodes[i]->directories[k]);
+			add_users(v, r->nodes[i]->directories[k], /* services */ NULL);
 		}
 }
 
-static void collect_volumes(struct sw_strmap *volumes, const Pb__UsageReply *r)
+static void collect_volumes(struct sw_strmap *volumes, const Pb__UsageReply *r,
+			    const struct object_list *services)
 {
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
@@ -108,7 +159,7 @@ static void collect_volumes(struct sw_strmap *volumes, const Pb__UsageReply *r)
 			struct volume *v = find_or_add_volume(volumes, u->name);
 
 			v->nodes = sw_strv_add(v->nodes, r->nodes[i]->node);
-			add_users(v, u);
+			add_users(v, u, services);
 		}
 }
 
@@ -126,8 +177,8 @@ static json_t *volume_row(const char *name, const struct volume *v)
 	const char *driver = v->spec != NULL && *v->spec->driver != 0 ? v->spec->driver : "local";
 	json_t *row = json_pack(
 		"{sssssssssoso}", "ID", name, "Driver", driver, "Name", name, "Dangling",
-		v->nodes != NULL && v->tasks == NULL && !v->is_directory ? "true" : "false",
-		"Nodes", join_with_commas(v->nodes), "UsedBy", join_with_commas(v->tasks));
+		v->nodes != NULL && !v->is_held && !v->is_directory ? "true" : "false", "Nodes",
+		join_with_commas(v->nodes), "UsedBy", join_with_commas(v->tasks));
 
 	json_object_set_new(row, "LabelMap",
 			    v->spec != NULL ? cli_labels_to_json(v->spec->labels, v->spec->n_labels)
@@ -242,7 +293,8 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 {
 	/* The Name field is shown under the header VOLUME NAME. */
 	static const char *const headers[] = {"Name", "VOLUME NAME", NULL};
-	sw_auto(object_list) struct object_list declared_volumes = {0}, groups = {0}, nodes = {0};
+	sw_auto(object_list) struct object_list declared_volumes = {0}, groups = {0}, nodes = {0},
+						services = {0};
 	bool shows_copies = false;
 	struct sw_strmap volumes = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
@@ -258,8 +310,10 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 		rc = send_volumes_request(cli, NULL, &r, err);
 	if (rc == 0 && r->has_groups)
 		rc = fetch_groups(cli, &groups, &nodes, err);
+	if (rc == 0)
+		rc = fetch_services_of_users(cli, r, &services, err);
 	if (rc == 0) {
-		collect_volumes(&volumes, r);
+		collect_volumes(&volumes, r, &services);
 		if (!cli_flag_is_on(cli, "quiet"))
 			collect_directories(&volumes, r);
 		shows_copies = collect_groups(cli, &volumes, &groups, r);
