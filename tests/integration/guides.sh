@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 300 s
+# Test: functional, 340 s
 # Runs README and docs/guides from a laptop, over ssh, starting with empty servers. scoped.sh runs ci.md, and
 # guides_docker.sh runs from-docker.md. It needs rclone, like lost_cluster.sh, and what guides/images.sh lists.
 # shellcheck disable=SC2317 # the pages call these functions
@@ -95,11 +95,91 @@ on_heading() {
 	esac
 }
 
+deploy_with() { echo "services: {$1}" >edit.yaml && swarmctl up -d -f compose.yaml -f edit.yaml </dev/null; } # SERVICES
+has_photo() { output_matches cat.jpg curl -sk https://album.example/; }
+is_migrating() { output_matches '^sleep' swarmctl compose exec migrate cat /proc/1/cmdline; }
+replace_n2() { # a removed node leaves by itself when it returns, and is then as good as a new server
+	"$lab_script" reboot n2
+	check "n2 leaves the cluster" within 60 grep -q "this node was removed" "$run_dir/n2/agent.log"
+	cd "$work_dir" && start_sshd n2 && cd "$OLDPWD" || exit 1
+	check "another server is added" swarmctl node add --role manager root@n2
+}
+
+# These would change the generations that later pages show.
+postponed_mentions=()
+run_postponed_mention() { # PAGE COMMAND
+	local deploy_pid
+	case $2 in
+	*rollback)
+		check "a release of the database fails" exits_with 5 deploy_with 'db: {command: "false"}'
+		run_mention "$@"
+		;;
+	*'kill migrate')
+		deploy_with 'migrate: {command: sleep 999}' >hung.out 2>&1 &
+		deploy_pid=$!
+		check "a migration hangs" within 60 is_migrating
+		run_mention "$@"
+		wait $deploy_pid
+		check "its deploy ends, and says why" grep -q "album_migrate was stopped before it had completed" hung.out
+		;;
+	esac
+	check "the album is served" within 20 has_photo
+}
+
+on_mention() { # PAGE COMMAND: brings about what the sentence supposes, and afterward what the next page does
+	case "$1: ${2#swarmctl }" in
+	'first-server.md: explain web')
+		check "the site is deployed again" swarmctl up -d
+		run_mention "$@"
+		check "the site is removed again" swarmctl down -v
+		;;
+	'concepts.md: compose') skip_mention "$@" "it names a group of commands" ;;
+	'concepts.md: down')
+		run_mention "$@"
+		check "the next up succeeds" swarmctl up -d
+		check "it has found the data again" within 20 has_photo
+		;;
+	'deploys.md: stack rollback' | 'deploys.md: compose kill migrate') postponed_mentions+=("$1:$2") ;;
+	'backups.md: volume restore '*)
+		run_mention "$@"
+		check "the new volume is removed" swarmctl volume rm old_uploads
+		;;
+	'colleagues.md: operator renew '* | 'recovery.md: operator renew '*)
+		[ "$1" = recovery.md ] || check "the colleague has access again" swarmctl operator create dev -o dev.ctx
+		run_mention "$@"
+		user_ns=$outside_ns check "the new file works" swarmctl --context ./dev.ctx node ls
+		rm -f dev.ctx
+		;;
+	'lost-server.md: node demote n2')
+		"$lab_script" kill n2 all
+		check "n2 is down for good" within 60 node_is n2 down
+		run_mention "$@"
+		;;
+	'lost-server.md: node rm --force n2')
+		run_mention "$@"
+		replace_n2
+		;;
+	'recovery.md: context use n1')
+		run_mention "$@"
+		check "the restored cluster is selected again" swarmctl context use n4
+		;;
+	'database-upgrade.md: stack rollback')
+		check "PostgreSQL refuses another version's files" output_matches FATAL not deploy_with 'db: {image: "postgres:15"}'
+		run_mention "$@"
+		check "the album is served" within 20 has_photo
+		;;
+	*) run_mention "$@" ;;
+	esac
+}
+
+followed_pages=(ci.md from-docker.md) # by the tests that the header names
+list_other_pages() { (cd "$repo_dir/docs/guides" && printf '%s\n' *.md | grep -vxFf <(printf '%s\n' "${followed_pages[@]}")); }
 run_pages() { # FOLDER PAGE...
 	local page
 	mkdir -p "$work_dir/$1" && cd "$work_dir/$1" || exit 1
 	for page in "${@:2}"; do
 		follow_guide "$repo_dir/docs/guides/$page.md" on_heading
+		followed_pages+=("$page.md")
 		echo "== $page.md is done after $SECONDS s"
 	done
 }
@@ -112,4 +192,6 @@ for page in secrets privileges; do
 done
 run_pages album application concepts deploys backups staging colleagues \
 	more-servers maintenance lost-server recovery database-upgrade
+for mention in "${postponed_mentions[@]}"; do run_postponed_mention "${mention%%:*}" "${mention#*:}"; done
+check "no guide is left out" output_is "" list_other_pages
 finish_test

@@ -28,6 +28,20 @@ try_workflow() { # HEADING
 		check "the workflow's last step succeeds" eval "$(sed -n '/run: |/,/env:/ { /run: |\|env:/d; p }' "$workflow")"
 	check "that step has deployed" output_matches ^RELEASE=pushed ctl n1 exec shop_web env
 }
+on_mention() { # PAGE COMMAND
+	if [[ $2 != *shop-test* ]]; then
+		run_mention "$@"
+		[ "$2" != "swarmctl down" ] || check "the project is deployed again" swarmctl up -d
+		return
+	fi
+	mkdir ../tests && cd ../tests || exit 1
+	echo 'services: {tests: {image: busybox, command: "true"}}' >compose.yaml
+	check "a key has the tests' project too" swarmctl operator create tester --project shop --project shop-test -o tester.ctx
+	SWARM_CONTEXT=./tester.ctx run_mention "$@"
+	check "the tests' project is removed" swarmctl compose -p shop-test down
+	check "that key is removed" swarmctl operator rm tester
+	cd ../guide || exit 1
+}
 follow_guide "$repo_dir/docs/guides/ci.md" try_workflow
 
 echo "== a neighbor, whose name begins like the project's"

@@ -8,6 +8,9 @@
 # not compared. A line "..." stands for any further lines. `mask_output` lists what may differ. So may the order of
 # swarmctl's lines, because it works on several services at once.
 #
+# Sentences. In docs/guides, a swarmctl command in backticks is a "mention". It is run where it stands and must succeed,
+# unless it has a placeholder in capitals. A test redefines `on_mention` for those that need another state or time.
+#
 # With GUIDE_TRANSCRIPT=FILE, each command and all its output are appended to that file, to copy into a page.
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # work_dir is set by tests/integration/lib.sh
@@ -81,6 +84,25 @@ run_guide_command() { # TITLE COMMAND LINES
 	[ -z "${GUIDE_TRANSCRIPT:-}" ] || { echo "\$ $1" && cat "$work_dir/guide-output"; } >>"$GUIDE_TRANSCRIPT"
 }
 
+run_mention() { run_guide_command "$1, in a sentence: $2" "$2" ''; } # PAGE COMMAND
+skip_mention() { echo "note: $1: \"$2\" is not run, because ${3:?}"; } # PAGE COMMAND REASON
+on_mention() { run_mention "$@"; }                                    # PAGE COMMAND
+
+follow_mentions() { # PAGE LINE
+	# shellcheck disable=SC2016 # the backticks are Markdown's
+	local rest=$2 command pattern='`(swarmctl [^`]*)(`?)(.*)' placeholder=' [A-Z]{2,}( |$)'
+	while [[ $rest =~ $pattern ]]; do
+		command=${BASH_REMATCH[1]} rest=${BASH_REMATCH[3]}
+		if [ -z "${BASH_REMATCH[2]}" ]; then
+			record_failure "$1: \"$command\" goes on in the next line, so it can't be run"
+		elif [[ $command =~ $placeholder ]]; then
+			skip_mention "$1" "$command" "it has a placeholder"
+		else
+			on_mention "$1" "$command"
+		fi
+	done
+}
+
 apply_guide_diff() { # FILE DIFF: a hunk that only adds lines is appended
 	local text line old='' new=''
 	text=$'\n'$(<"$1")$'\n'
@@ -124,6 +146,7 @@ follow_guide() {
 		'text:    $ '*) command=${line:6} ;;
 		'text:```'*) place=fence language=${line:3} block='' ;;
 		'text:## '*) end_guide_job && "${2:-true}" "${line:3}" ;;
+		text:*) [[ $1 != */docs/guides/* ]] || follow_mentions "${1##*/}" "$line" ;;
 		'fence:```') place=text && write_guide_file "$language" "$block" ;;
 		fence:*) block+=$line$'\n' ;;
 		esac
