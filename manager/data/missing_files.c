@@ -44,10 +44,12 @@ void review_compare_files(struct data_review *r, const Pb__Stack *old, char *con
 	for (size_t i = 0; i < old->n_files; i++)
 		if (!is_listed(t->files, t->n_files, old->files[i]))
 			missing = sw_strv_add(missing, old->files[i]);
+	if (missing == NULL)
+		return;
 	/* The key may have been in one of those files, so it has not been withdrawn. */
-	for (size_t i = 0; old->refuses_risks && i < sw_strv_len(missing); i++)
+	for (size_t i = 0; old->refuses_risks && missing[i] != NULL; i++)
 		msg_add_str(&r->report->refusing_files, &r->report->n_refusing_files, missing[i]);
-	if (missing == NULL || endings == NULL)
+	if (endings == NULL)
 		return;
 	sw_autofree char *files = join(missing), *ended = join(endings);
 	/* With another list of endings, this is another risk. */
