@@ -77,6 +77,13 @@ echo 'services: {redis: {x-http: {host: shop.test, port: 80, certificate: none},
 check "a second file adds a route" up -f compose.yaml -f prod.yaml
 risk='missing-file: .*prod.yaml'
 check "a deploy without it is named" refuses up --refuse-risks
+check "it is made all the same" up
+check "and rolled back" laptop stack rollback shop
+check "the file is still missed" refuses up --refuse-risks
+mkdir context && echo 'FROM busybox' >context/Dockerfile
+echo 'services: {built: {build: context, init: true, command: sleep 1d, network_mode: none}}' >built.yaml
+check "a person is asked before a build" exits_with 1 at_terminal $'expect missing-file\nexpect countdown\ntype n\\n\nexpect nothing was changed' up -d -f compose.yaml -f built.yaml
+check "which has not run" output_lacks shop-built ctl n1 image ls
 check "the project goes" laptop down -v
 
 echo "== a project gets another name"
