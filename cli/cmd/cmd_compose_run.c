@@ -14,6 +14,7 @@
 #include "cli/cmd/session.h"
 #include "cli/compose/spec.h"
 #include "cli/deploy/request.h"
+#include "cli/deploy/risk_terms.h"
 #include "cli/deploy/wait.h"
 #include "cli/service/compose_run_flags.h"
 #include "cli/service/service_flags.h"
@@ -66,6 +67,11 @@ static int add_mount(struct cli *cli, const struct compose_result *project, cons
 	return 0;
 }
 
+static bool has_other_command(struct cli *cli)
+{
+	return cli->n_args > 1 || cli_option_value(cli, "entrypoint") != NULL;
+}
+
 static int apply_options(struct cli *cli, const struct compose_result *project,
 			 Pb__ServiceSpec *spec, struct sw_error *err)
 {
@@ -86,7 +92,7 @@ static int apply_options(struct cli *cli, const struct compose_result *project,
 	for (size_t i = 0; rc == 0 && (mount = cli_option_nth_value(cli, "volume", i)) != NULL; i++)
 		rc = add_mount(cli, project, mount, c, err);
 	/* As in Compose, the service's command was meant for its own entrypoint. */
-	if (cli->n_args > 1 || cli_option_value(cli, "entrypoint") != NULL)
+	if (has_other_command(cli))
 		service_flags_set_command(spec, cli->args + 1, cli->n_args - 1);
 	if (cli_flag_is_on(cli, "detach")) {
 		/* Compose keeps the input open, so that a shell stays for `exec` or `attach`. */
@@ -180,7 +186,7 @@ static bool needs_condition_of(const struct run *r, const Pb__Service *s)
 }
 
 /* The service has got its image and files by now. If it is deployed, it stays as it is. */
-static int take_service_out(struct run *r, const struct deploy *d, struct sw_error *err)
+static int take_service_out(struct run *r, struct deploy *d, struct sw_error *err)
 {
 	struct compose_result *project = d->project;
 	sw_autofree char *name = sw_asprintf("%s_%s", project->name, r->cli->args[0]);
@@ -205,6 +211,7 @@ static int take_service_out(struct run *r, const struct deploy *d, struct sw_err
 	if (check_format(d, err) != 0 || apply_options(r->cli, project, r->spec, err) != 0 ||
 	    request_fit_one_off(d, r->spec, err) != 0)
 		return err->code;
+	d->one_off = risk_terms_outline_one_off(r->spec, has_other_command(r->cli));
 	return spare_running_services(r, stack, err);
 }
 

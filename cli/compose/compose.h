@@ -126,16 +126,18 @@ struct compose_object_position { /* where a service, network, volume, secret or 
 };
 
 struct compose_result {
-	char *name;              /* of the stack */
-	char *context;           /* from x-context, or NULL */
-	bool refuses_risks;      /* by x-swarm-risks */
-	char **omitted_services; /* full names of the inactive or unselected services */
-	char **own_volumes;      /* full names of the declared volumes that are not external */
-	char **volume_names;     /* KEY=FULL_NAME for each declared volume */
-	char **network_names;    /* likewise for the networks, */
-	char **secret_names;     /* the secrets, */
-	char **config_names;     /* and the configs */
-	char **container_names;  /* KEY=NAME for each service that has a `container_name` */
+	char *name;                  /* of the stack */
+	char *context;               /* from x-context, or NULL */
+	bool refuses_risks;          /* by x-swarm-risks */
+	char **omitted_services;     /* full names of the inactive or unselected services */
+	char **own_volumes;          /* full names of the declared volumes that are not external */
+	char **volume_names;         /* KEY=FULL_NAME for each declared volume */
+	char **network_names;        /* likewise for the networks, */
+	char **secret_names;         /* the secrets, */
+	char **config_names;         /* and the configs */
+	char **container_names;      /* KEY=NAME for each service that has a `container_name` */
+	Pb__ImageLine **image_lines; /* of the services whose `image` has a variable */
+	size_t n_image_lines;
 	char **active_volumes;   /* those of them that a service of an active profile mounts */
 	char **inactive_volumes; /* those of them that any other service mounts */
 	bool has_active_profile; /* by --profile or COMPOSE_PROFILES */

@@ -82,6 +82,9 @@ void convert_link_dependencies(struct converter *c);
  */
 void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path);
+/** Turns each `x-swarm-data` of the service's mounts, or of their volumes, into a label. */
+void convert_data_marks(struct converter *c, Pb__ServiceSpec *out, const struct yaml_node *service,
+			const struct compose_path *path);
 void convert_mounts(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path);
 void convert_deploy_section(struct converter *c, Pb__ServiceSpec *out,

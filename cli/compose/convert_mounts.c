@@ -9,6 +9,7 @@
 #include "cli/compose/spec.h"
 #include "proto/container.h"
 #include "proto/container_options.h"
+#include "proto/data_mark.h"
 #include "proto/msg.h"
 
 /* These names are in the same order as the values of Pb__MountType. */
@@ -182,5 +183,37 @@ void convert_mounts(struct converter *c, Pb__ContainerSpec *out, const struct ya
 		struct compose_path item_path = {&tmpfs_path, NULL, tmpfs->items[i]->source_index};
 
 		convert_tmpfs(c, out, tmpfs->items[i], &item_path);
+	}
+}
+
+static enum data_mark convert_mark(struct converter *c, const struct yaml_node *owner,
+				   const struct compose_path *path)
+{
+	if (yaml_get_text(owner, DATA_MARK_KEY) == NULL)
+		return DATA_UNMARKED;
+	return (enum data_mark)convert_enum(c, owner, DATA_MARK_KEY, data_mark_names, path);
+}
+
+void convert_data_marks(struct converter *c, Pb__ServiceSpec *out, const struct yaml_node *service,
+			const struct compose_path *path)
+{
+	const struct yaml_node *entries = yaml_get(service, "volumes");
+	const struct compose_path entries_path = {path, "volumes", 0},
+				  volumes_path = {NULL, "volumes", 0};
+
+	for (size_t i = 0; entries != NULL && i < entries->n_children; i++) {
+		const struct yaml_node *entry = entries->items[i];
+		const char *source = yaml_get_text(entry, "source"),
+			   *target = yaml_get_text(entry, "target");
+		bool names_volume =
+			source != NULL && sw_streq(yaml_get_text(entry, "type") ?: "", "volume");
+		enum data_mark mark = convert_mark(
+			c, entry, &(struct compose_path){&entries_path, NULL, entry->source_index});
+
+		if (mark == DATA_UNMARKED && names_volume)
+			mark = convert_mark(c, yaml_get(yaml_get(c->root, "volumes"), source),
+					    &(struct compose_path){&volumes_path, source, 0});
+		if (mark != DATA_UNMARKED && target != NULL)
+			data_mark_set(out, target, mark);
 	}
 }

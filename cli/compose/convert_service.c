@@ -370,6 +370,7 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 			   c->loader->options->compose_rules ? RULES_COMPOSE : RULES_MIXED);
 	if (c->loader->options->compose_rules || yaml_get(service, "x-http") != NULL)
 		add_labels_for_clients(c, out, service, &path);
+	convert_data_marks(c, out, service, &path);
 	sort_pairs_by_key(out->labels, out->n_labels);
 	convert_container(c, out->task->container, service, &path);
 	convert_ports(c, out, service, &path);

@@ -54,6 +54,7 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 	copy->len = strlen(text);
 	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;
+	copy->written = n->text;
 	return copy;
 }
 

@@ -469,6 +469,9 @@ void compose_result_fini(struct compose_result *r)
 	sw_strv_free(r->secret_names);
 	sw_strv_free(r->config_names);
 	sw_strv_free(r->container_names);
+	for (size_t i = 0; i < r->n_image_lines; i++)
+		msg_free(&r->image_lines[i]->base);
+	free(r->image_lines);
 	sw_strv_free(r->active_volumes);
 	sw_strv_free(r->inactive_volumes);
 	sw_strv_free(r->profiles);

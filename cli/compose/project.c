@@ -389,6 +389,23 @@ static void collect_container_names(const struct yaml_node *services, char ***pa
 	}
 }
 
+static void collect_image_lines(struct converter *c, const struct yaml_node *services,
+				struct compose_result *ret)
+{
+	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
+		const struct yaml_node *image = yaml_get(services->pairs[i].value, "image");
+
+		if (image == NULL || image->written == NULL)
+			continue;
+		Pb__ImageLine *line = msg_new(&pb__image_line__descriptor);
+
+		line->service = object_full_name(c, NULL, services->pairs[i].key->text);
+		msg_set_str(&line->resolved, image->text);
+		msg_set_str(&line->written, image->written);
+		msg_add(&ret->image_lines, &ret->n_image_lines, line);
+	}
+}
+
 void loader_describe_project(struct compose_loader *l, const struct yaml_node *root,
 			     struct compose_result *ret)
 {
@@ -420,6 +437,7 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 	ret->config_names = list_full_names(&c, yaml_get(root, "configs"));
 	collect_container_names(yaml_get(root, "services"), &ret->container_names);
 	collect_container_names(l->inactive_services, &ret->container_names);
+	collect_image_lines(&c, yaml_get(root, "services"), ret);
 	for (size_t i = 0; volumes && i < volumes->n_children; i++) {
 		const struct yaml_pair *v = &volumes->pairs[i];
 		sw_autofree char *name = object_full_name(&c, v->value, v->key->text);

@@ -55,10 +55,11 @@ struct yaml_node {
 	uint32_t source_index;      /* list item: its index in the list as written */
 	const char *text;           /* scalar: its text */
 	size_t len;                 /* length of `text` */
-	struct yaml_node **items;   /* sequence: its items */
-	struct yaml_pair *pairs;    /* mapping: its pairs */
-	size_t n_children;          /* length of `items` or `pairs` */
-	size_t cap;                 /* capacity of `items` or `pairs` */
+	const char *written;      /* scalar: its text before interpolation; NULL if it had no "$" */
+	struct yaml_node **items; /* sequence: its items */
+	struct yaml_pair *pairs;  /* mapping: its pairs */
+	size_t n_children;        /* length of `items` or `pairs` */
+	size_t cap;               /* capacity of `items` or `pairs` */
 };
 
 /** Reads the documents of a YAML stream one by one. */

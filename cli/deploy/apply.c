@@ -18,6 +18,7 @@ void deploy_fini(struct deploy *d)
 	sw_strv_free(d->selected_services);
 	msg_cleanup(&d->agreed);
 	msg_cleanup(&d->reply);
+	msg_cleanup(&d->one_off);
 }
 
 struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *request)
@@ -33,6 +34,10 @@ struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *requ
 		risk_terms_add_pairs(terms, d->intent->carries, d->project, facts);
 	if (d->project != NULL)
 		risk_terms_add_files(terms, d->project);
+	if (d->project != NULL)
+		risk_terms_add_image_lines(terms, d->project);
+	if (d->one_off != NULL)
+		terms->one_off = msg_clone_of(Pb__ServiceSpec, d->one_off);
 	if (former != NULL)
 		msg_add_str(&terms->former_stacks, &terms->n_former_stacks, former);
 	return (struct review){

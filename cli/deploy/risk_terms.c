@@ -158,3 +158,37 @@ void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *pro
 				: sw_path_clean(*path));
 	}
 }
+
+/* ---- services ---- */
+
+void risk_terms_add_image_lines(Pb__RiskTerms *terms, const struct compose_result *project)
+{
+	for (size_t i = 0; i < project->n_image_lines; i++)
+		msg_add(&terms->image_lines, &terms->n_image_lines,
+			msg_clone(&project->image_lines[i]->base));
+}
+
+/* The rest of the spec says nothing about data, and may refer to objects that don't exist yet. */
+Pb__ServiceSpec *risk_terms_outline_one_off(const Pb__ServiceSpec *spec, bool has_other_command)
+{
+	const Pb__ContainerSpec *whole = spec->task->container;
+	Pb__ServiceSpec outline = PB__SERVICE_SPEC__INIT; /* borrows, like the next two */
+	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+
+	container.image = whole->image;
+	container.mounts = whole->mounts;
+	container.n_mounts = whole->n_mounts;
+	task.container = &container;
+	outline.name = spec->name;
+	outline.labels = spec->labels;
+	outline.n_labels = spec->n_labels;
+	outline.replicas = 1;
+	outline.task = &task;
+	/* A job is no second writer. */
+	if (has_other_command)
+		outline.mode = PB__SERVICE_MODE__REPLICATED_JOB;
+	else
+		outline.update = spec->update;
+	return msg_clone_of(Pb__ServiceSpec, &outline);
+}

@@ -18,3 +18,7 @@ void risk_terms_add_pairs(Pb__RiskTerms *terms, char *const *pairs,
 void risk_terms_add_agreed(Pb__RiskTerms *terms, const Pb__RiskTerms *earlier);
 /** Adds the names of the project's Compose files, as they are in any checkout of it. */
 void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *project);
+/** Adds how the project's `image` lines are written. */
+void risk_terms_add_image_lines(Pb__RiskTerms *terms, const struct compose_result *project);
+/** Returns RiskTerms.one_off for a task of the service. The caller frees the result. */
+Pb__ServiceSpec *risk_terms_outline_one_off(const Pb__ServiceSpec *spec, bool has_other_command);

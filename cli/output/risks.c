@@ -2,10 +2,12 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/data_mark.h"
 #include "proto/deploy/risk.h"
 #include "proto/local_data.h"
 #include "proto/msg_json.h"
 #include "proto/volume_group.h"
+#include "proto/volume_name.h"
 
 #include <ctype.h>
 
@@ -18,9 +20,12 @@ char *risk_describe_remedy(const Pb__Risk *risk)
 	/* After the deploy, a copy would replace what the service has written meanwhile. */
 	if (risk->sets == NULL || *risk->sets->project == 0)
 		return sw_asprintf("to take the data along, add \"--carry %s\"", data);
+	/* An image's own volume is often scratch space, which nobody chose to keep. */
+	const char *hint = volume_name_is_anonymous(risk->data) ? ". " SCRATCH_HINT : "";
+
 	return sw_asprintf("to take the data along, add \"--carry %s\". Without it, nothing is "
-			   "deleted, and afterward \"swarmctl stack data %s\" shows the choices",
-			   data, risk->sets->project);
+			   "deleted, and afterward \"swarmctl stack data %s\" shows the choices%s",
+			   data, risk->sets->project, hint);
 }
 
 void risks_print(FILE *f, const char *subject, Pb__Risk *const *risks, size_t n)

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/scoped_writes.h"
+#include "manager/control/take_over.h"
 #include "manager/store/features.h"
 #include "manager/volumes/carry_plan.h"
 #include "proto/deploy/plan.h"
@@ -75,17 +76,20 @@ int stack_risks_begin(struct deployment *d, struct sw_error *err)
 {
 	const Pb__StackApplyRequest *r = d->request;
 	const struct rights *caller = d->control->writer;
+	bool is_scoped = caller != NULL && caller->is_scoped;
 
 	if (r->risk_terms != NULL)
 		d->terms = *r->risk_terms;
-	/* A risk would name the other project's data, and a deployed stack has its own past. */
-	if ((caller != NULL && caller->is_scoped) || d->old != NULL)
+	/* A risk would name the other project's data, and a deployed stack has its past on record. */
+	if (is_scoped || d->old != NULL)
 		d->terms.n_former_stacks = 0;
 	d->review = (struct data_review){
 		.tx = d->tx,
 		.terms = r->risk_terms != NULL ? &d->terms : NULL,
 		.stack = d->spec->name,
 		.declared = &d->index,
+		.unselected = &d->unselected,
+		.is_scoped = is_scoped,
 		.offers_carry_data = !d->is_rollback,
 		.is_rollback = d->is_rollback,
 		.renews_volumes = r->renew_anonymous_volumes ||
@@ -100,12 +104,27 @@ int stack_risks_begin(struct deployment *d, struct sw_error *err)
 	return 0;
 }
 
+/* A spec that is not valid will be refused when it is to run, with the message that belongs there. */
+static void judge_one_off(struct deployment *d)
+{
+	struct sw_error ignored;
+
+	if (d->terms.one_off == NULL ||
+	    ctl_check_service(d->control, d->terms.one_off, &ignored) != 0)
+		return;
+	sw_automsg Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, d->terms.one_off);
+
+	take_over_redirect(d->tx, d->spec->name, spec);
+	review_one_off(&d->review, spec);
+}
+
 int stack_risks_compare(struct deployment *d, struct sw_error *err)
 {
 	for (size_t i = 0; i < d->terms.n_carries; i++)
 		if (ctl_check_carried_name(d->control, d->terms.carries[i]->from, err) != 0)
 			return err->code;
 	review_compare(&d->review);
+	judge_one_off(d);
 	/* The facts decide where a copy goes, and the caller comes back with them. */
 	if (review_wants_facts(&d->review) && (d->terms.holds || d->request->dry_run))
 		return 0;
@@ -138,6 +157,8 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 	else
 		review_record_files(&d->review, d->stack_id,
 				    /* is_partial */ d->request->n_unselected > 0);
+	review_record_partial(&d->review, d->stack_id);
+	review_record_image_lines(&d->review, d->stack_id);
 	bool is_held = !d->request->dry_run && review_holds(&d->review);
 
 	d->reply->risk_report = review_finish(&d->review);

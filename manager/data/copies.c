@@ -5,6 +5,7 @@
 #include "manager/data/anonymous.h"
 #include "manager/data/claims.h"
 #include "manager/store/events.h"
+#include "manager/store/features.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -165,6 +166,9 @@ static void add_user(const struct sighting *s, const char *name, uint64_t copy_i
 		store_tx_create(s->tx, PB__KIND__KIND_VOLUME_COPY, c);
 	}
 	c->last_used_ms = store_tx_now(s->tx);
+	c->last_user_is_one_off =
+		s->service->one_off &&
+		store_has_feature(store_tx_get_store(s->tx), FEATURE_LASTING_GUARDS);
 	if (!is_unchanged)
 		claims_set_forgotten(s->tx, c->node_id, name, false);
 	msg_set_str(&c->last_user, slot_name);

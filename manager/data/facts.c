@@ -19,8 +19,8 @@ static struct ordered_map_key data_key(const char *name, uint64_t node_id)
 
 static int check_terms(const Pb__RiskTerms *t, struct sw_error *err)
 {
-	const size_t lengths[] = {t->n_accepted, t->n_images, t->n_data,
-				  t->n_carries,  t->n_files,  t->n_former_stacks};
+	const size_t lengths[] = {t->n_accepted, t->n_images,        t->n_data,       t->n_carries,
+				  t->n_files,    t->n_former_stacks, t->n_image_lines};
 	bool is_too_big = protobuf_c_message_get_packed_size(&t->base) > TERMS_MAX_BYTES;
 
 	for (size_t i = 0; i < SW_COUNT(lengths); i++)
@@ -91,6 +91,9 @@ bool review_ask_if_written(struct data_review *r, const char *name, uint64_t nod
 /* That a node's inventory calls the data empty is not enough: it may be older than the first write. */
 bool review_copy_is_written(struct data_review *r, const Pb__VolumeCopy *c)
 {
+	/* A carry has just made this record. A new service's anonymous volume has another name in each plan. */
+	if (store_get(store_tx_get_store(r->tx), PB__KIND__KIND_VOLUME_COPY, c->id) == NULL)
+		return !c->unchanged;
 	return !c->unchanged && review_ask_if_written(r, c->name, c->node_id);
 }
 

@@ -66,7 +66,8 @@ static void judge_service(struct data_review *r, const Pb__Service *old, const P
 	for (size_t i = 0; i < places_count(before); i++) {
 		const struct place *p = places_nth(before, i);
 
-		if (p->is_writable && is_lost(p, before, after))
+		if (p->is_writable && data_mark_at(old->spec, p->target) != DATA_SCRATCH &&
+		    is_lost(p, before, after))
 			judge_place(r, old, p);
 	}
 }

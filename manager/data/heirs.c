@@ -47,8 +47,6 @@ void heirs_note_removal(struct heirs *h, const Pb__DataPlace *p)
 
 	if (known == NULL || p->left_ms > known->left_ms)
 		sw_strmap_set(&h->removals, key, (void *)p);
-	if (p->left_ms > h->last_removal_ms)
-		h->last_removal_ms = p->left_ms;
 }
 
 static void add_candidate(struct heirs *h, struct data_review *r, const Pb__Service *s)

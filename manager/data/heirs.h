@@ -12,7 +12,6 @@ struct heirs {
 	struct sw_strmap by_key;
 	struct sw_strmap by_image_and_target, by_target, by_image;
 	struct sw_strmap removals; /* a key -> the last place of a removed service that had it */
-	int64_t last_removal_ms;
 };
 
 /** Indexes the new services by their keys. */

@@ -72,14 +72,17 @@ static void check_volume_path(struct data_review *r, const Pb__DataPlace *was,
 					 c->node_id, text, advice});
 }
 
-/* A user who edits the `image` line has chosen the version. One whose tag moves has not. */
+/* A user who edits the `image` line has chosen the version. One whose tag or variable moves has not. */
 static void check_major_version(struct data_review *r, const Pb__DataPlace *was,
 				const Pb__VolumeCopy *c, const Pb__Service *next,
 				const Pb__ImageFacts *image)
 {
 	sw_autofree char *line = service_image_line(next->spec);
+	bool is_moved_tag = sw_streq(line, was->image_line);
+	bool is_written_alike = *was->written_line != 0 &&
+				sw_streq(image_line_after(r, next->spec), was->written_line);
 
-	if (*image->major == 0 || !sw_streq(line, was->image_line) ||
+	if (*image->major == 0 || !(is_moved_tag || is_written_alike) ||
 	    sw_streq(next->spec->task->container->image, was->image))
 		return;
 	const Pb__ImageFacts *old_image = review_ask_image(r, was->image);
@@ -92,9 +95,14 @@ static void check_major_version(struct data_review *r, const Pb__DataPlace *was,
 		sw_asprintf("service %s goes from version %.40s to %.40s, although its image is "
 			    "still \"%s\". Another major version may refuse its files, or "
 			    "convert them for good",
-			    next->spec->name, old_image->version, image->version, line);
-	char *advice = sw_asprintf("to stay with version %.40s, write \"image: %s\"",
-				   old_image->version, was->image);
+			    next->spec->name, old_image->version, image->version,
+			    is_moved_tag ? line : was->written_line);
+	char *advice = is_moved_tag
+			       ? sw_asprintf("to stay with version %.40s, write \"image: %s\"",
+					     old_image->version, was->image)
+			       : sw_asprintf("to stay with version %.40s, set the line's variables "
+					     "so that it gives \"%s\" again, and not \"%s\"",
+					     old_image->version, was->image_line, line);
 
 	/* All of a service's data shares this one risk. */
 	review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_MAJOR_VERSION, next->spec->name, "", 0,

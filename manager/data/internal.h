@@ -32,6 +32,7 @@ struct risk {
 	char *owned_text;
 	char *owned_advice;      /* NULL if the data can be carried */
 	bool can_carry;          /* it can, although the advice has a reservation */
+	bool is_guess;           /* as in Pb__Risk */
 	Pb__TwoSets *owned_sets; /* or NULL */
 };
 /** Ignores a risk that has the kind, service, data and node of an earlier one. */
@@ -39,10 +40,35 @@ void review_add_risk(struct data_review *r, struct risk risk);
 void review_warn(struct data_review *r, char *owned_text);
 /** Returns the node's name for a message. */
 const char *review_node_name(const struct store *s, uint64_t node_id);
+/** Whether the files have a service of that name, which the deploy leaves out. */
+bool review_leaves_out(const struct data_review *r, const char *service);
+/** Whether the service, which may be NULL, has places and stays in the reviewed stack. */
+bool review_has_in_stack(const struct data_review *r, const Pb__Service *s);
+
+/* ---- image_lines.c ---- */
+
+/** Returns the `image` line of a stored spec with its variables, or "". The store owns the result. */
+const char *image_line_before(const struct data_review *r, const Pb__ServiceSpec *spec);
+/** Likewise, for a spec of the transaction. */
+const char *image_line_after(const struct data_review *r, const Pb__ServiceSpec *spec);
+
+/* ---- partial_deploys.c ---- */
+
+/** Returns the time up to which removals were those of the `down` before this deploy, or -1. */
+int64_t review_find_end_of_down(const struct data_review *r);
+/** Whether the place was one of the reviewed project's, under its present name or an earlier one. */
+bool review_owns_place(const struct data_review *r, const Pb__DataPlace *p);
+/** Whether the service that had the place is still in the files, and only left out of this deploy. */
+bool review_leaves_out_namesake(const struct data_review *r, const Pb__DataPlace *p);
 
 /* ---- the rules, one in each file ---- */
 
 void losses_find(struct data_review *r);
+/** Adds to r->losses what the task would not find. It must be the review's only change. */
+void losses_find_for_one_off(struct data_review *r, const Pb__Service *task);
+/** Adds the risk of such a loss. */
+void loss_report_for_one_off(struct data_review *r, const struct loss *l);
+void second_writers_find_for_one_off(struct data_review *r, const Pb__Service *task);
 void global_losses_find(struct data_review *r);
 void empty_returns_find(struct data_review *r);
 void second_writers_find(struct data_review *r);

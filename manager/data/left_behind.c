@@ -7,6 +7,7 @@
 #include "manager/data/internal.h"
 #include "proto/held_data.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
@@ -162,12 +163,20 @@ void left_behind_drop_former_place(struct store_tx *tx, const Pb__VolumeCopy *c,
 		forget_if_unneeded(tx, edited);
 }
 
-static void note_return(struct store_tx *tx, const struct place *p)
+/* A reader or a job, such as one that saves the old files, does not go on with a server's data. */
+static bool is_return(const Pb__DataPlace *was, const Pb__Service *s, const struct place *p)
+{
+	return (p->is_writable && !service_is_job(s)) || was->n_writers == 0 ||
+	       sw_streq(was->service, s->spec->name);
+}
+
+static void note_return(struct store_tx *tx, const Pb__Service *s, const struct place *p)
 {
 	struct copy_iter it = {0};
 
 	for (const Pb__VolumeCopy *c; (c = copies_next(tx, p->name, &it)) != NULL;)
-		left_behind_clear(tx, c);
+		if (c->hidden_from != NULL && is_return(c->hidden_from, s, p))
+			left_behind_clear(tx, c);
 }
 
 static void note_returns_of(struct data_review *r, const struct service_change *c, uint32_t slot)
@@ -180,7 +189,7 @@ static void note_returns_of(struct data_review *r, const struct service_change *
 
 		if (!had_slot ||
 		    places_find_name(review_places_before(r, c->old, slot), p->name) == NULL)
-			note_return(r->tx, p);
+			note_return(r->tx, c->new, p);
 	}
 }
 
@@ -202,6 +211,8 @@ void left_behind_record(struct store_tx *tx, const char *stack, const struct los
 
 	if (c == NULL)
 		return;
+	/* A doubt must not soften what an earlier deploy has put on record. */
+	bool is_missed = c->hidden_from != NULL && !c->hidden_from->is_notice;
 	Pb__VolumeCopy *edited = edit(tx, c);
 	Pb__DataPlace *place = msg_clone_of(Pb__DataPlace, l->place);
 
@@ -209,6 +220,7 @@ void left_behind_record(struct store_tx *tx, const char *stack, const struct los
 	msg_set_str(&place->service, l->heir);
 	msg_set_str(&place->target, l->target);
 	place->left_ms = store_tx_now(tx);
+	place->is_notice = (l->is_guess || l->is_superseded) && !is_missed;
 	unhide(edited);
 	edited->hidden_from = place;
 }

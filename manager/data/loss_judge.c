@@ -10,6 +10,7 @@
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 #include "proto/volume_group.h"
+#include "proto/volume_name.h"
 
 #include <sys/param.h>
 
@@ -169,12 +170,20 @@ static int64_t find_last_use(const struct data_review *r, const struct sighting 
 	return was->service != NULL && !has_task ? MAX(last_ms, was->service->updated_ms) : last_ms;
 }
 
-/* Somebody has filled the replacement since, as people do who copy their files by hand. */
-static bool is_superseded(struct data_review *r, const struct sighting *was,
+/*
+ * Somebody has filled the replacement since, as people do who copy their files by hand. A one-off task,
+ * or the first part of a deploy, is no sign of that: a migration fills an empty volume just as well.
+ */
+static bool is_superseded(struct search *search, const struct sighting *was,
 			  const Pb__VolumeCopy *other)
 {
-	return other != NULL && other->last_used_ms > find_last_use(r, was) &&
-	       review_copy_is_written(r, other);
+	if (other == NULL || other->last_user_is_one_off)
+		return false;
+	bool is_of_partial_deploy =
+		search->end_of_down_ms >= 0 && other->last_used_ms > search->end_of_down_ms;
+
+	return !is_of_partial_deploy && other->last_used_ms > find_last_use(search->review, was) &&
+	       review_copy_is_written(search->review, other);
 }
 
 static bool is_being_copied(const struct store_tx *tx, const char *from, const char *to)
@@ -255,8 +264,7 @@ static void add_loss(struct search *search, const struct sighting *was, const Pb
 
 	if (ordered_map_set(&search->pairs, pair, search) != NULL)
 		return; /* another slot or service has made the same change */
-	if (is_superseded(r, was, other) ||
-	    (to != NULL && is_being_copied(r->tx, was->copy->name, to)))
+	if (to != NULL && is_being_copied(r->tx, was->copy->name, to))
 		return;
 	struct loss l = {
 		.node_id = was->copy->node_id,
@@ -265,6 +273,7 @@ static void add_loss(struct search *search, const struct sighting *was, const Pb
 		.is_older = other != NULL,
 		.is_same_service = was->absence == ABSENCE_NONE,
 		.is_guess = heirs_is_guess(&search->heirs, was->place, heir),
+		.is_superseded = is_superseded(search, was, other),
 		.keeper_only_reads = keeper->service != NULL && !keeper->writes,
 		.keeper_is_orphan = was->absence == ABSENCE_ORPHAN,
 		.can_carry = to != NULL && can_carry(was, next),
@@ -384,12 +393,22 @@ static void check_swap(struct data_review *r, const struct sighting *was, const 
 					 was->copy->node_id, text, advice});
 }
 
+/* The file could not mark an image's own volume without naming it, so this is the same mount. */
+static bool has_become_scratch(const struct sighting *was, const Pb__Service *heir)
+{
+	const char *target = was->place->target;
+
+	return volume_name_is_anonymous(was->copy->name) &&
+	       declares_anonymous_volume(heir, target) &&
+	       data_mark_at(heir->spec, target) == DATA_SCRATCH;
+}
+
 void loss_judge(struct search *search, const struct sighting *was, const Pb__Service *heir)
 {
 	struct data_review *r = search->review;
 
 	/* Fewer replicas leave data behind, but nothing starts in its place. */
-	if (was->place->slot > MAX(heir->spec->replicas, 1U))
+	if (was->place->slot > MAX(heir->spec->replicas, 1U) || has_become_scratch(was, heir))
 		return;
 	const struct places *after = review_places_after(r, heir, was->place->slot);
 

@@ -55,10 +55,14 @@ static char *advise(const struct loss *l)
 			l->heir, l->place->service, from);
 	if (l->can_carry && !l->has_rival)
 		return NULL;
+	const char *hint = l->replacement == NULL ? ". " SCRATCH_HINT : "";
+
 	if (volume_name_is_anonymous(l->from))
-		return sw_asprintf("to keep them, mount a named volume at %s, and carry them there",
-				   l->place->target);
-	return sw_asprintf("to keep them, mount \"%s\" at %s again", from, l->place->target);
+		return sw_asprintf(
+			"to keep them, mount a named volume at %s, and carry them there%s",
+			l->place->target, hint);
+	return sw_asprintf("to keep them, mount \"%s\" at %s again%s", from, l->place->target,
+			   hint);
 }
 
 /* Data that only readers or an orphan are left with is as good as lost to the project. */
@@ -106,7 +110,8 @@ static void add_risk(struct data_review *r, const struct loss *l, char *owned_te
 			    l->from,
 			    l->node_id,
 			    owned_text,
-			    owned_advice};
+			    owned_advice,
+			    .is_guess = l->is_guess};
 	const Pb__Service *heir = store_tx_get(r->tx, PB__KIND__KIND_SERVICE, l->heir_id);
 	const Pb__VolumeCopy *hidden = copies_find(r->tx, l->from, l->node_id);
 
@@ -124,13 +129,28 @@ static void report_loss(struct data_review *r, const struct loss *l)
 	sw_autofree char *text = describe(r, l), *advice = advise(l);
 
 	if (loses_last_user(l)) {
-		add_risk(r, l, take_ptr(&text), take_ptr(&advice));
+		if (!l->is_superseded)
+			add_risk(r, l, take_ptr(&text), take_ptr(&advice));
 		left_behind_record(r->tx, stack_of_heir(r, l), l);
 		return;
 	}
 	/* A service that merely stops sharing a volume has not started anything anew. */
-	if (l->to != NULL)
+	if (l->to != NULL && !l->is_superseded)
 		review_warn(r, sw_asprintf("%s; %s", text, advice));
+}
+
+void loss_report_for_one_off(struct data_review *r, const struct loss *l)
+{
+	/* A task may do without some of its service's mounts, as long as nothing starts anew. */
+	if (!l->is_written || l->is_superseded || l->to == NULL)
+		return;
+	sw_autofree char *from = member_display_name(l->from);
+	char *advice = sw_asprintf("to give the command those files, mount \"%s\" at %s again, or "
+				   "deploy the service first and carry them",
+				   from, l->place->target);
+
+	review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, l->heir, l->from,
+					 l->node_id, describe(r, l), advice});
 }
 
 void review_record_losses(struct data_review *r)

@@ -30,8 +30,8 @@ struct search {
 	struct sw_strmap
 		known_heirs; /* a removed service's name -> the heir of one of its places */
 	bool has_asked_for_heirs;
-	/* If the whole stack is new, this is when its last services were removed. Otherwise it is -1. */
-	int64_t down_ms;
+	int64_t end_of_down_ms; /* from review_find_end_of_down */
+	int64_t down_ms;        /* when that `down` removed the project's services, or -1 */
 };
 
 /** Notes what a changed service mounts after the transaction. Call this for all before judging any. */

@@ -30,7 +30,7 @@ void losses_fini(struct losses *list)
 bool loss_is_for_carry_data(const struct loss *l)
 {
 	return l->to != NULL && sw_streq(l->target, l->place->target) && !l->keeper_is_orphan &&
-	       !l->is_guess;
+	       !l->is_guess && !l->is_superseded;
 }
 
 bool losses_offer(const struct losses *list, const char *from)
@@ -52,6 +52,15 @@ static void ask_for_images_of_new_services(struct search *search)
 		if (r->changes[i].old == NULL)
 			review_ask_image(r, r->changes[i].new->spec->task->container->image);
 	search->has_asked_for_heirs = true;
+}
+
+/* Once the stack has services again, one that a deploy only leaves out is expected back. */
+static bool has_gone_with_down(const struct search *search, const Pb__DataPlace *p)
+{
+	bool is_expected = search->end_of_down_ms != INT64_MAX &&
+			   review_leaves_out_namesake(search->review, p);
+
+	return p->left_ms == search->down_ms && !is_expected;
 }
 
 /* Returns the service that goes on in the sighting's place, or NULL if it is simply removed. */
@@ -78,7 +87,7 @@ static const Pb__Service *find_heir(struct search *search, const struct sighting
 	if (!was->copy->unchanged)
 		ask_for_images_of_new_services(search);
 	/* An edit between `down` and `up` is judged as it would be without them. */
-	bool is_removed_now = was->absence == ABSENCE_NEW || was->place->left_ms == search->down_ms;
+	bool is_removed_now = was->absence == ABSENCE_NEW || has_gone_with_down(search, was->place);
 
 	return heirs_find(&search->heirs, r, was->place, is_removed_now)
 		       ?: sw_strmap_get(&search->known_heirs, was->place->service);
@@ -89,7 +98,7 @@ static bool is_renewed(const struct data_review *r, const struct sighting *was, 
 	return r->renews_volumes && (is_inherited || volume_name_is_anonymous(was->copy->name));
 }
 
-/* A removed service's place is on record until the deploy that gives it an heir. */
+/* A removed service's place is on record until the deploy that gives it an heir, or brings it back. */
 static void judge(struct search *search, const struct sighting *was, bool is_inherited)
 {
 	struct data_review *r = search->review;
@@ -100,14 +109,18 @@ static void judge(struct search *search, const struct sighting *was, bool is_inh
 		loss_judge(search, was, heir);
 	if (heir == NULL && was->absence == ABSENCE_NEW)
 		left_behind_add_former_place(r->tx, was->copy, was->place);
-	if (heir != NULL && was->absence == ABSENCE_EARLIER)
+	if (heir != NULL && was->absence == ABSENCE_EARLIER &&
+	    !review_leaves_out_namesake(r, was->place))
 		left_behind_drop_former_place(r->tx, was->copy, was->place->service,
 					      /* is_missed */ r->losses.n > n_losses);
 }
 
 /* ---- the places that data had ---- */
 
-static void judge_service(struct search *search, const Pb__Service *old, enum absence absence)
+typedef void judge_fn(struct search *search, const struct sighting *was, bool is_inherited);
+
+static void judge_service(struct search *search, const Pb__Service *old, enum absence absence,
+			  judge_fn *judge_place)
 {
 	struct data_review *r = search->review;
 
@@ -117,7 +130,7 @@ static void judge_service(struct search *search, const Pb__Service *old, enum ab
 		for (size_t i = 0; i < places_count(before); i++) {
 			const struct place *p = places_nth(before, i);
 
-			if (!p->holds_data)
+			if (!p->holds_data || data_mark_at(old->spec, p->target) == DATA_SCRATCH)
 				continue;
 			const Pb__VolumeCopy *c =
 				copies_find_for_slot(r->tx, p->name, old->id, slot);
@@ -126,8 +139,9 @@ static void judge_service(struct search *search, const Pb__Service *old, enum ab
 				continue;
 			sw_automsg Pb__DataPlace *place = place_record(p, r->stack, old, slot);
 
-			judge(search, &(struct sighting){c, place, old, absence},
-			      p->mount != NULL && p->mount->is_inherited);
+			msg_set_str(&place->written_line, image_line_before(r, old->spec));
+			judge_place(search, &(struct sighting){c, place, old, absence},
+				    p->mount != NULL && p->mount->is_inherited);
 		}
 	}
 }
@@ -148,16 +162,8 @@ static void judge_orphans(struct search *search)
 			r->declared == NULL || stack_index_find(r->declared, s->spec->name) != NULL;
 
 		if (service_has_places(s) && !is_declared && !now->removing)
-			judge_service(search, s, ABSENCE_ORPHAN);
+			judge_service(search, s, ABSENCE_ORPHAN, judge);
 	}
-}
-
-static bool is_of_this_project(const struct data_review *r, const Pb__DataPlace *p)
-{
-	for (size_t i = 0; r->terms != NULL && i < r->terms->n_former_stacks; i++)
-		if (*p->stack != 0 && sw_streq(r->terms->former_stacks[i], p->stack))
-			return true;
-	return sw_streq(p->stack, r->stack);
 }
 
 /* The records that an earlier removal or loss has left about this project. */
@@ -172,8 +178,9 @@ static void absentees_fini(struct absentees *a)
 }
 
 /* No index leads to these. Only a change that creates a service needs them, and most records are skipped at once. */
-static struct absentees list_absentees(const struct data_review *r, struct heirs *heirs)
+static struct absentees list_absentees(struct search *search)
 {
+	const struct data_review *r = search->review;
 	const struct store *store = store_tx_get_store(r->tx);
 	struct absentees a = {0};
 	struct store_iter it = {0};
@@ -181,14 +188,16 @@ static struct absentees list_absentees(const struct data_review *r, struct heirs
 	for (const struct store_object *o;
 	     (o = store_next(store, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)o;
-		bool is_ours = c->hidden_from != NULL && is_of_this_project(r, c->hidden_from);
+		bool is_ours = c->hidden_from != NULL && review_owns_place(r, c->hidden_from);
 
 		for (size_t i = 0; i < c->n_former_places; i++) {
 			const Pb__DataPlace *p = c->former_places[i];
 
-			if (!is_of_this_project(r, p))
+			if (!review_owns_place(r, p))
 				continue;
-			heirs_note_removal(heirs, p);
+			heirs_note_removal(&search->heirs, p);
+			if (p->left_ms <= search->end_of_down_ms && p->left_ms > search->down_ms)
+				search->down_ms = p->left_ms;
 			is_ours = true;
 		}
 		if (!is_ours || store_tx_get(r->tx, PB__KIND__KIND_VOLUME_COPY, c->id) == NULL)
@@ -224,10 +233,10 @@ static void judge_absentee(struct search *search, const Pb__VolumeCopy *c)
 {
 	struct data_review *r = search->review;
 
-	if (c->hidden_from != NULL && is_of_this_project(r, c->hidden_from))
+	if (c->hidden_from != NULL && review_owns_place(r, c->hidden_from))
 		follow_rename(search, c);
 	for (size_t i = 0; i < c->n_former_places; i++)
-		if (is_of_this_project(r, c->former_places[i]))
+		if (review_owns_place(r, c->former_places[i]))
 			judge(search,
 			      &(struct sighting){c, c->former_places[i], NULL, ABSENCE_EARLIER},
 			      /* is_inherited */ false);
@@ -238,7 +247,7 @@ static void note_known_heirs(struct search *search, const Pb__VolumeCopy *c)
 {
 	for (size_t i = 0; i < c->n_former_places; i++) {
 		const Pb__DataPlace *p = c->former_places[i];
-		const Pb__Service *twin = is_of_this_project(search->review, p)
+		const Pb__Service *twin = review_owns_place(search->review, p)
 						  ? heirs_find_twin(&search->heirs, p)
 						  : NULL;
 
@@ -247,39 +256,86 @@ static void note_known_heirs(struct search *search, const Pb__VolumeCopy *c)
 	}
 }
 
+static struct search search_make(struct data_review *r)
+{
+	return (struct search){r, heirs_make(r), .end_of_down_ms = review_find_end_of_down(r),
+			       .down_ms = -1};
+}
+
+static void search_fini(struct search *search)
+{
+	heirs_fini(&search->heirs);
+	sw_strmap_fini(&search->writers, NULL);
+	sw_strmap_fini(&search->readers, NULL);
+	sw_strmap_fini(&search->known_heirs, NULL);
+	sw_strmap_fini(&search->idle_writers, NULL);
+	ordered_map_fini(&search->pairs);
+}
+
 void losses_find(struct data_review *r)
 {
-	struct search search = {r, heirs_make(r)};
+	sw_auto(search) struct search search = search_make(r);
 	bool creates_services = search.heirs.by_key.n_entries > 0;
 	sw_auto(absentees) struct absentees absentees = {0};
 
 	if (creates_services)
-		absentees = list_absentees(r, &search.heirs);
+		absentees = list_absentees(&search);
 	/* Services outside stacks have nothing to do with each other, so only their names count. */
 	if (*r->stack != 0)
 		heirs_add_candidates(&search.heirs, r);
-	bool is_new_stack =
-		*r->stack != 0 && store_find_by_name(store_tx_get_store(r->tx),
-						     PB__KIND__KIND_STACK, r->stack) == NULL;
-
-	search.down_ms = is_new_stack ? search.heirs.last_removal_ms : -1;
 	for (size_t i = 0; i < r->n_changes; i++)
 		if (r->changes[i].new != NULL)
 			loss_judge_add_mounter(&search, r->changes[i].new);
 	for (size_t i = 0; i < r->n_changes; i++)
 		if (r->changes[i].old != NULL)
 			judge_service(&search, r->changes[i].old,
-				      r->changes[i].new != NULL ? ABSENCE_NONE : ABSENCE_NEW);
+				      r->changes[i].new != NULL ? ABSENCE_NONE : ABSENCE_NEW,
+				      judge);
 	if (creates_services)
 		judge_orphans(&search);
 	for (size_t i = 0; i < absentees.n; i++)
 		note_known_heirs(&search, absentees.items[i]);
 	for (size_t i = 0; i < absentees.n; i++)
 		judge_absentee(&search, absentees.items[i]);
-	heirs_fini(&search.heirs);
-	sw_strmap_fini(&search.writers, NULL);
-	sw_strmap_fini(&search.readers, NULL);
-	sw_strmap_fini(&search.known_heirs, NULL);
-	sw_strmap_fini(&search.idle_writers, NULL);
-	ordered_map_fini(&search.pairs);
+}
+
+/* ---- a one-off task ---- */
+
+/* A task that runs once never gets its service's anonymous volumes, nor what those have inherited. */
+static void judge_for_one_off(struct search *search, const struct sighting *was, bool is_inherited)
+{
+	struct data_review *r = search->review;
+	const Pb__Service *task = heirs_find_namesake(&search->heirs, was->place);
+
+	if (task == NULL && !review_leaves_out_namesake(r, was->place))
+		task = heirs_find_twin(&search->heirs, was->place);
+	if (task != NULL && !is_inherited && !volume_name_is_anonymous(was->copy->name))
+		loss_judge(search, was, task);
+}
+
+void losses_find_for_one_off(struct data_review *r, const Pb__Service *task)
+{
+	const Pb__Service *deployed = (const Pb__Service *)store_find_by_name(
+		store_tx_get_store(r->tx), PB__KIND__KIND_SERVICE, task->spec->name);
+	sw_auto(search) struct search search = search_make(r);
+
+	if (review_has_in_stack(r, deployed)) {
+		judge_service(&search, deployed, ABSENCE_NONE, judge_for_one_off);
+		return;
+	}
+	sw_auto(absentees) struct absentees absentees = list_absentees(&search);
+
+	heirs_add_candidates(&search.heirs, r);
+	for (size_t i = 0; i < absentees.n; i++) {
+		/* The places that the deploy has given an heir are gone from the transaction's record. */
+		const Pb__VolumeCopy *c =
+			store_tx_get(r->tx, PB__KIND__KIND_VOLUME_COPY, absentees.items[i]->id);
+
+		for (size_t k = 0; k < c->n_former_places; k++)
+			if (review_owns_place(r, c->former_places[k]))
+				judge_for_one_off(&search,
+						  &(struct sighting){c, c->former_places[k], NULL,
+								     ABSENCE_EARLIER},
+						  /* is_inherited */ false);
+	}
 }

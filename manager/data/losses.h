@@ -22,6 +22,7 @@ struct loss {
 	bool is_older;        /* tasks have used `to` before; otherwise it starts empty */
 	bool is_same_service; /* the heir has the same ID */
 	bool is_guess; /* the heir has another key and another image, so only its path is the same */
+	bool is_superseded; /* a service has written to `to` since the data's last use */
 	bool keeper_only_reads;
 	bool keeper_is_orphan; /* the files no longer have it, but the deploy leaves it running */
 	bool can_carry;        /* both are whole directories, and `to` is Swarm's own */

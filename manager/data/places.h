@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/strmap.h"
+#include "proto/data_mark.h"
 #include "proto/local_data.h"
 
 struct place {
@@ -60,7 +61,7 @@ bool targets_are_nested(const char *a, const char *b);
 /** Describes the place in a form that outlasts the service. The caller frees the result. */
 Pb__DataPlace *place_record(const struct place *p, const char *stack, const Pb__Service *service,
 			    uint32_t slot);
-/** Returns the service's image as the user wrote it. The caller frees the result. */
+/** Returns the service's `image` line, with its variables replaced. The caller frees the result. */
 char *service_image_line(const Pb__ServiceSpec *spec);
 /** How many of its tasks can write at once. Jobs don't count, since they take turns with servers. */
 uint32_t service_count_writers(const Pb__Service *service);

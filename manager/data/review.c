@@ -28,6 +28,20 @@ const char *review_node_name(const struct store *s, uint64_t node_id)
 	return n != NULL ? store_object_name(PB__KIND__KIND_NODE, n) : "a removed node";
 }
 
+bool review_leaves_out(const struct data_review *r, const char *service)
+{
+	return r->unselected != NULL && sw_strmap_has(r->unselected, service);
+}
+
+bool review_has_in_stack(const struct data_review *r, const Pb__Service *s)
+{
+	if (!service_has_places(s) || s->removing)
+		return false;
+	const Pb__Stack *stack = store_stack(store_tx_get_store(r->tx), s->stack_id);
+
+	return stack != NULL && sw_streq(stack->name, r->stack);
+}
+
 void review_warn(struct data_review *r, char *owned_text)
 {
 	if (r->warnings != NULL)
@@ -53,6 +67,7 @@ static void append_risk(struct data_review *r, const struct risk *risk)
 	item->kind = risk->kind;
 	item->key = key_of(risk);
 	item->can_carry = risk->can_carry || risk->owned_advice == NULL;
+	item->is_guess = risk->is_guess;
 	if (risk->owned_sets != NULL)
 		item->sets = msg_clone_of(Pb__TwoSets, risk->owned_sets);
 	msg_set_str(&item->service, risk->service);
@@ -191,6 +206,29 @@ void review_compare(struct data_review *r)
 	review_forget_places(r);
 	note_new_volumes(r);
 	free(take_ptr(&r->changes));
+	r->n_changes = 0;
+}
+
+/* The task is judged as a new service that is in no transaction, so nothing can be carried to it. */
+void review_one_off(struct data_review *r, const Pb__ServiceSpec *spec)
+{
+	Pb__Service task = PB__SERVICE__INIT;
+	struct service_change change = {.new = &task};
+	const struct losses of_deploy = r->losses;
+
+	task.id = UINT64_MAX;
+	task.spec = (Pb__ServiceSpec *)spec;
+	r->changes = &change;
+	r->n_changes = 1;
+	r->losses = (struct losses){0};
+	losses_find_for_one_off(r, &task);
+	for (size_t i = 0; i < r->losses.n; i++)
+		loss_report_for_one_off(r, &r->losses.items[i]);
+	second_writers_find_for_one_off(r, &task);
+	review_forget_places(r);
+	losses_fini(&r->losses);
+	r->losses = of_deploy;
+	r->changes = NULL;
 	r->n_changes = 0;
 }
 

@@ -21,6 +21,8 @@ struct data_review {
 	const Pb__RiskTerms *terms; /* NULL if the caller can't be asked for facts or consent */
 	const char *stack;          /* "" for a change outside stacks */
 	const struct stack_index *declared; /* a deploy's services; NULL for any other change */
+	const struct sw_strmap *unselected; /* the names of those that it leaves out; may be NULL */
+	bool is_scoped;                     /* the caller may not learn of other projects' data */
 	bool offers_carry_data;             /* repeating the command with that option would help */
 	bool is_rollback;
 	bool renews_volumes; /* the command asks for empty anonymous volumes */
@@ -51,6 +53,11 @@ void review_inherit_mounts(struct data_review *r, Pb__ServiceSpec *spec, char **
 			   size_t *n_notes);
 /** Finds the losses and the other risks. Call this once the transaction has all new specs. */
 void review_compare(struct data_review *r);
+/**
+ * Adds the risks of a task of this service that is about to run once. No record changes, since the
+ * service itself has not gone on. Call this after review_compare.
+ */
+void review_one_off(struct data_review *r, const Pb__ServiceSpec *spec);
 /** Reports the losses that have not been carried meanwhile, and records them for `status`. */
 void review_record_losses(struct data_review *r);
 /** Adds the warnings about these services, such as that their constraints exclude their data. */
@@ -65,6 +72,10 @@ void review_compare_files(struct data_review *r, const Pb__Stack *old, char *con
 void review_record_files(struct data_review *r, uint64_t stack_id, bool is_partial);
 /** The same for a rollback, which returns to the record of its target. */
 void review_restore_files(struct data_review *r, const Pb__StackGeneration *target);
+/** Stores what later deploys need in order to judge the services that this one has left out. */
+void review_record_partial(struct data_review *r, uint64_t stack_id);
+/** Stores how the terms' `image` lines are written. */
+void review_record_image_lines(struct data_review *r, uint64_t stack_id);
 
 /** Whether the verdict may change once the caller has answered the report's wishes. */
 bool review_wants_facts(const struct data_review *r);

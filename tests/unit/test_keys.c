@@ -105,6 +105,7 @@ static const struct {
 } value_pairs[] = {
 	{"services.*.deploy.mode", "\"replicated\"", "\"global\""},
 	{"x-swarm-backup.instant", "\"project\"", "\"node\""},
+	{"*.x-swarm-data", "\"shared\"", "\"scratch\""},
 	{"services.*.deploy.*_config.failure_action", "\"pause\"", "\"continue\""},
 	{"services.*.deploy.*_config.order", "\"stop-first\"", "\"start-first\""},
 	{"services.*.deploy.resources.*.cpus", "\"0.25\"", "\"0.5\""},
@@ -574,6 +575,7 @@ static const char *const not_in_bundle[][2] = {
 	{"volumes[].bind.create_host_path", "test_bundle"},
 	{"volumes[].x-cache", "test_stack_files"},
 	{"volumes[].x-shared", "test_data_ties"},
+	{"volumes[].x-swarm-data", "test_risk_guards"},
 	{"stdin_open", "api_host.sh"},
 	{"*labels", "no test: labels are only displayed"},
 	{"label_file", "test_compose_rules"},
