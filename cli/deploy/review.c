@@ -265,15 +265,25 @@ static int fail_to_judge(enum risk_policy policy, struct sw_error *err)
 		       policy == RISKS_REFUSE ? "" : ". To go on all the same, add --yes");
 }
 
+/* Questions about guesses would teach people to answer yes. */
+static bool is_worth_asking(const struct news *news)
+{
+	for (size_t i = 0; i < news->n_risks; i++)
+		if (!news->risks[i]->is_guess)
+			return true;
+	return false;
+}
+
 int review_decide(struct review *r, const Pb__RiskReport *report, struct sw_error *err)
 {
 	sw_auto(news) struct news news = find_news(terms_of(r), report);
 	bool may_ask = r->policy == RISKS_ASK_OR_WARN || r->policy == RISKS_ASK_OR_REFUSE;
-	bool asks = may_ask && question_is_possible(r->out);
 	bool inherits_refusal =
 		r->policy == RISKS_ASK_OR_WARN && report != NULL && report->n_refusing_files > 0;
 	enum verdict verdict =
 		review_may_refuse(r) || inherits_refusal ? VERDICT_REFUSE : VERDICT_GO_ON;
+	bool asks = may_ask && (verdict == VERDICT_REFUSE || is_worth_asking(&news)) &&
+		    question_is_possible(r->out);
 
 	if (report == NULL && verdict == VERDICT_REFUSE)
 		return fail_to_judge(r->policy, err);
