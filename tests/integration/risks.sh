@@ -70,7 +70,31 @@ write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
 risk='second-writer: .*shop_queue'
 check "up names it" refuses up --scale redis=2 --refuse-risks
 check "so does scale" refuses laptop compose scale --refuse-risks redis=2
+check "and so does a run of the service itself" refuses laptop compose run -d --refuse-risks redis
+check "but not a run of another command" laptop compose run --rm -T --refuse-risks redis true
 check "there is one task" has_running_tasks n1 shop_redis 1
+check "the advice shows the mark" was_told 'x-swarm-data: shared'
+write_project shop 'redis: {<<: *app, volumes: [{type: volume, source: queue, target: /data, x-swarm-data: shared}]}'
+check "which ends the risk" up --dry-run --scale redis=2 --refuse-risks
+
+echo "== a guess"
+write_project shop "store: {<<: *app, image: $registry/store, volumes: [\"blank:/data\"]}"
+check "another program is published" publish store 'ENV STORE=1'
+risk='hidden-data: .*shop_queue'
+check "a service that may take another's place can be refused" refuses up --refuse-risks
+check "but it draws no question" at_terminal 'expect warning: this deploy has a risk' up -d --remove-orphans
+check "status only remarks on the data" output_matches 'shop_queue' laptop status
+write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
+check "the first service returns" up
+
+echo "== a release in two commands"
+check "the project is taken down" laptop down
+write_project shop 'redis: {<<: *app, volumes: ["blank2:/data"]}'
+check "a migration on a renamed volume is named" refuses laptop compose run --rm -T --refuse-risks redis true
+check "a script is warned, and migrates" remember laptop compose run --rm -T redis sh -c 'echo schema >/data/file'
+check "the deploy after it is still refused" refuses up --refuse-risks
+write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
+check "the earlier name is no risk" up --refuse-risks
 
 echo "== a forgotten file"
 echo 'services: {redis: {x-http: {host: shop.test, port: 80, certificate: none}, network_mode: !reset null, command: httpd -f}}' >prod.yaml
@@ -129,6 +153,8 @@ check "it has tables again" inside db_db 'echo tables >/pg/data/file'
 check "it is taken down" laptop down
 check "up warns" remember up
 check "of the anonymous volume" was_told 'hidden-data: '
+check "and of the mark for scratch space" was_told 'x-swarm-data: scratch'
+check "the choices are listed" remember laptop stack data db
 check "the printed command works" follow_advice "$carry_command"
 check "the tables are back" output_is tables inside db_db 'cat /pg/data/file'
 check "the tag moves to version 18" publish postgres 'ENV PG_MAJOR=18\nVOLUME /pg'
@@ -136,6 +162,16 @@ risk='major-version: .*17.*18'
 check "the version is named" refuses up --refuse-risks
 check "and so is the VOLUME that is gone" was_told 'hidden-data: '
 check "the database is as it was" output_is tables inside db_db 'cat /pg/data/file'
+check "it goes" laptop down -v
+
+echo "== a variable in the image line"
+check "version 16 is published" publish postgres:16 'ENV PG_MAJOR=16'
+check "so is version 17" publish postgres:17 'ENV PG_MAJOR=17'
+write_project db "db: {<<: *app, image: \"$registry/postgres:\${PG:-17}\", volumes: [\"rows:/pg\"]}"
+PG=16 check "the variable chooses the first" up
+check "it has tables" inside db_db 'echo tables >/pg/file'
+risk='major-version: .*16.*17'
+check "a deploy that lacks the variable is named" refuses up --refuse-risks
 check "it goes" laptop down -v
 
 echo "== false alarms"

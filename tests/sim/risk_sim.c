@@ -14,6 +14,9 @@
 #include <inttypes.h>
 
 enum { N_EDITS = 50, NODE = 1, ROUNDS_MAX = 4 };
+enum {
+	FIRST_SEED_WITH_TWO_STEPS = 100000
+}; /* so that the lower seeds stay the lives that they are */
 
 #define FAULT(s, ...) (sw_buf_addf(&(s)->log, "FAULT: " __VA_ARGS__), false)
 
@@ -116,6 +119,7 @@ static int ask(struct sim *s, struct attempt *a)
 			return 0;
 		answer_wishes(s, report, a->terms);
 	}
+	fputs(sw_buf_str(&s->log), stdout);
 	fail_msg("the leader still wants facts after %d rounds", ROUNDS_MAX);
 	return -1;
 }
@@ -518,7 +522,87 @@ static void take_down(struct sim *s)
 	settle(s);
 }
 
-static bool deploy_edits(struct sim *s, const struct past *p, bool renames_project)
+/* ---- releases that take two commands ---- */
+
+/* Leaves out each of the request's services but `kept`, which may be SIZE_MAX. */
+static void select_service(Pb__StackApplyRequest *r, size_t kept)
+{
+	Pb__StackSpec *spec = r->spec;
+	size_t n_kept = 0;
+
+	for (size_t i = 0; i < spec->n_services; i++) {
+		if (i == kept) {
+			spec->services[n_kept++] = spec->services[i];
+			continue;
+		}
+		msg_add_str(&r->unselected, &r->n_unselected, spec->services[i]->name);
+		msg_free(&spec->services[i]->base);
+	}
+	spec->n_services = n_kept;
+}
+
+/* The task writes to whatever it mounts, as a migration does, and is then removed. */
+static bool run_once(struct sim *s, uint64_t stack_id, Pb__ServiceSpec *spec)
+{
+	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+	Pb__Ref ref = PB__REF__INIT;
+
+	request.stack_id = stack_id;
+	request.spec = spec;
+	if (call(s, ctl_tx_for_service_run, &request, reply) != 0)
+		return FAULT(s, "the one-off task is refused\n");
+	settle(s);
+	sw_autofree char *name = sw_strdup(store_service(s->world->store, reply->id)->spec->name);
+
+	ref.ref = name;
+	assert_int_equal(call(s, ctl_tx_for_service_remove, &ref, reply), 0);
+	settle(s);
+	return true;
+}
+
+/* Whatever the first command does, hidden data must be named by a deploy. A run's risks don't count. */
+static bool deploy_in_two_steps(struct sim *s, struct attempt *first, const struct past *p)
+{
+	Pb__StackApplyRequest *request = (Pb__StackApplyRequest *)first->request;
+	size_t chosen = draw(s, (unsigned)request->spec->n_services);
+	sw_automsg Pb__ServiceSpec *spec = msg_clone(&request->spec->services[chosen]->base);
+	bool is_run = draw(s, 2) == 0;
+
+	sw_buf_addf(&s->log, "but first: %s %s\n", is_run ? "run" : "up", spec->name);
+	select_service(request, is_run ? SIZE_MAX : chosen);
+	if (is_run)
+		first->terms->one_off = msg_clone(&spec->base);
+	if (ask(s, first) != 0 || insist(s, first) != 0)
+		return FAULT(s, "the first command is refused\n");
+	log_risks(s, first->reply->risk_report);
+	settle(s);
+	if (is_run && !run_once(s, first->reply->stack_id, spec))
+		return false;
+	sw_auto(attempt) struct attempt second = attempt_deploy(s, /* is_neighbor */ false);
+
+	if (ask(s, &second) != 0 || insist(s, &second) != 0)
+		return FAULT(s, "the second command is refused\n");
+	log_risks(s, second.reply->risk_report);
+	settle(s);
+	struct sw_strmap verdicts = judge_outcome(s, p);
+	bool is_right = true;
+
+	for (size_t i = 0; i < verdicts.n_entries; i++) {
+		const char *name = verdicts.entries[i].key;
+		bool is_named = names_data(second.reply->risk_report, name) ||
+				(!is_run && names_data(first->reply->risk_report, name));
+
+		if ((uintptr_t)verdicts.entries[i].value == VERDICT_HIDDEN && !is_named)
+			is_right = FAULT(s, "%s went out of sight unnamed\n", name);
+	}
+	sw_strmap_fini(&verdicts, NULL);
+	return is_right;
+}
+
+/* ---- a life ---- */
+
+static bool deploy_edits(struct sim *s, const struct past *p, bool is_down, bool renames_project)
 {
 	sw_autofree char *former = sw_asprintf("shop%u", s->file.name);
 
@@ -531,12 +615,11 @@ static bool deploy_edits(struct sim *s, const struct past *p, bool renames_proje
 	if (renames_project)
 		msg_add_str(&a.terms->former_stacks, &a.terms->n_former_stacks, former);
 	sw_buf_addf(&s->log, "up %s\n", text);
-	bool is_right = run_attempt(s, &a, p);
+	bool has_services = ((const Pb__StackApplyRequest *)a.request)->spec->n_services > 0;
 
-	/* A service that only the project's earlier name had is no part of its past any more. */
-	if (renames_project)
-		memset(s->views, 0, sizeof s->views);
-	return is_right;
+	if (s->takes_two_steps && is_down && has_services && draw(s, 2) == 0)
+		return deploy_in_two_steps(s, &a, p);
+	return run_attempt(s, &a, p);
 }
 
 static bool step(struct sim *s)
@@ -554,7 +637,7 @@ static bool step(struct sim *s)
 		return follow_old_notice(s);
 	if (kind < 5)
 		take_down(s);
-	return deploy_edits(s, &p, /* renames_project */ kind == 2);
+	return deploy_edits(s, &p, /* is_down */ kind < 5, /* renames_project */ kind == 2);
 }
 
 static struct world *new_cluster(void)
@@ -597,6 +680,7 @@ static bool run(void *arg, uint64_t seed)
 
 	(void)arg;
 	sw_rand_init(&s.rand, seed);
+	s.takes_two_steps = seed >= FIRST_SEED_WITH_TWO_STEPS;
 	draw_project(&s);
 	deploy_first(&s, /* is_neighbor */ true);
 	deploy_first(&s, /* is_neighbor */ false);

@@ -66,6 +66,7 @@ struct sim {
 	struct world *world;
 	struct sw_rand rand;
 	struct project file;
+	bool takes_two_steps; /* some releases begin with `run`, or with a deploy of one service */
 	unsigned n_names, n_programs;    /* how many have been given out */
 	struct view views[PROGRAMS_MAX]; /* of each program, when it last had a service */
 
