@@ -172,6 +172,7 @@ struct dialog {
 	const char *fallback;   /* what happens without an answer, such as "going on" */
 	int keyboard_fd;
 	uint64_t deadline_ms; /* 0 once a key has stopped the countdown */
+	uint64_t patience_ms; /* how long it waits for each further key */
 	char typed[16];
 	size_t n_typed;
 	bool is_in_sequence; /* such as an arrow key sends */
@@ -246,9 +247,10 @@ static int read_key(struct dialog *d)
 	return result;
 }
 
-/* Once a key has been pressed, a person is there, who may take any time. */
+/* Whoever has stopped the countdown has doubts. If that person then leaves, the answer is no. */
 static int await_answer(struct dialog *d)
 {
+	uint64_t last_key_ms = sw_mono_ms();
 	unsigned shown_seconds = 0;
 	int result = STILL_OPEN;
 
@@ -263,6 +265,11 @@ static int await_answer(struct dialog *d)
 			fprintf(stderr, "No answer: %s.", d->fallback);
 			return ANSWER_SILENCE;
 		}
+		if (d->deadline_ms == 0 && now_ms - last_key_ms >= d->patience_ms) {
+			clear_line();
+			fprintf(stderr, "No answer: stopping.");
+			return ANSWER_NO;
+		}
 		unsigned seconds = d->deadline_ms != 0
 					   ? (unsigned)((d->deadline_ms - now_ms + 999) / 1000)
 					   : 0;
@@ -270,8 +277,10 @@ static int await_answer(struct dialog *d)
 		if (seconds != shown_seconds)
 			draw(d, seconds);
 		shown_seconds = seconds;
-		if (poll(&input, 1, TICK_MS) > 0)
+		if (poll(&input, 1, TICK_MS) > 0) {
 			result = read_key(d);
+			last_key_ms = sw_mono_ms();
+		}
 	}
 	return result;
 }
@@ -285,6 +294,7 @@ static enum answer hold_dialog(const struct question *q, enum outcome unanswered
 		.fallback = unanswered == GOES_ON ? "going on" : "stopping",
 		.keyboard_fd = fd,
 		.deadline_ms = deadline_of(q),
+		.patience_ms = (uint64_t)(q->patience_s ?: QUESTION_PATIENCE_S) * 1000,
 	};
 	struct saved_state saved;
 

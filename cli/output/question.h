@@ -8,7 +8,7 @@
 #include "cli/client/reporter.h"
 #include "cli/output/question_rows.h"
 
-enum { QUESTION_COUNTDOWN_S = 60 };
+enum { QUESTION_COUNTDOWN_S = 60, QUESTION_PATIENCE_S = 3600 };
 
 struct question {
 	enum question_id id;
@@ -20,6 +20,8 @@ struct question {
 	const char *choices; /* names all three answers, if there is a third */
 	bool is_beside_data; /* standard input may be the command's data, and is then left unread */
 	unsigned countdown_s; /* 0 means QUESTION_COUNTDOWN_S */
+	unsigned
+		patience_s; /* the wait for each key after the first; 0 means QUESTION_PATIENCE_S */
 };
 
 enum answer {

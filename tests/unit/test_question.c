@@ -88,6 +88,26 @@ static void a_key_stops_the_countdown(void **state)
 	assert_int_equal(finish_with_answer(&s), 2);
 }
 
+static int ask_with_little_patience(void)
+{
+	const struct question q = {ASK_SHORT_NAME, "Go on?", .countdown_s = LONG_S,
+				   .patience_s = 1};
+
+	return STATUS_OF_STOP + (int)question_ask(&(struct reporter){stdout, .err = stderr}, &q);
+}
+
+static void whoever_stops_the_countdown_and_leaves_has_said_no(void **state)
+{
+	struct session s;
+
+	(void)state;
+	start(&s, ask_with_little_patience, "");
+	expect(&s, "Go on?");
+	type(&s, "y");
+	expect(&s, "No answer: stopping.");
+	assert_int_equal(finish_with_answer(&s), ANSWER_NO);
+}
+
 static void a_signal_ends_the_program_with_the_terminal_restored(void **state)
 {
 	static const int numbers[] = {SIGINT, SIGTERM, SIGHUP};
@@ -364,6 +384,7 @@ int main(void)
 		cmocka_unit_test(an_answer_is_a_line),
 		cmocka_unit_test(what_was_typed_ahead_neither_answers_nor_stops_the_countdown),
 		cmocka_unit_test(a_key_stops_the_countdown),
+		cmocka_unit_test(whoever_stops_the_countdown_and_leaves_has_said_no),
 		cmocka_unit_test(a_signal_ends_the_program_with_the_terminal_restored),
 		cmocka_unit_test(only_a_person_is_asked),
 		cmocka_unit_test(piped_data_is_not_taken_for_the_answer),
