@@ -633,6 +633,30 @@ static void an_update_that_has_lost_its_old_task_is_an_outage_within_seconds(voi
 	tear_down();
 }
 
+static void a_rollback_that_would_hide_data_is_no_next_step(void **state)
+{
+	(void)state;
+	set_up("6");
+	apply("SERVICE shop prev_spec { task { container { mounts { type: MOUNT_VOLUME source: "
+	      "shop_old target: \"/old\" } } } } update { state: UPDATE_PAUSED is_of_stack: true "
+	      "}");
+	expect_listed("update-paused", "", "swarmctl stack data shop");
+	tear_down();
+}
+
+static void a_restore_is_the_next_step_only_while_no_copy_can_be_reached(void **state)
+{
+	(void)state;
+	set_up("6");
+	apply("BACKUP_TARGET v survey { read_ms: 1 unseen { member: shop_gone project: shop "
+	      "time_ms: 5 } }");
+	expect_listed("newer-backup", "", "swarmctl stack restore shop");
+	apply("BACKUP_TARGET v survey { restored_ms: 1 }; VOLUME_COPY gone name: shop_gone "
+	      "node_id: n1");
+	expect_listed("newer-backup", "", "swarmctl stack restore shop --dry-run");
+	tear_down();
+}
+
 static void a_remark_is_listed_last_and_does_not_count(void **state)
 {
 	(void)state;
@@ -698,6 +722,8 @@ int main(void)
 		cmocka_unit_test(codes_are_unique_and_rows_complete),
 		cmocka_unit_test(a_late_backup_follows_the_state_of_its_node),
 		cmocka_unit_test(an_update_that_has_lost_its_old_task_is_an_outage_within_seconds),
+		cmocka_unit_test(a_rollback_that_would_hide_data_is_no_next_step),
+		cmocka_unit_test(a_restore_is_the_next_step_only_while_no_copy_can_be_reached),
 		cmocka_unit_test(a_remark_is_listed_last_and_does_not_count),
 		cmocka_unit_test(an_alert_from_before_an_upgrade_gets_its_code_without_an_event),
 		cmocka_unit_test(an_operator_of_one_project_has_no_other_subject_explained),

@@ -205,6 +205,40 @@ static void a_host_path_is_missing_if_it_was_written_or_is_not_here(void **state
 					   "/srv/files && swarmctl cluster start shop\n");
 }
 
+static void a_project_was_removed_only_if_a_later_state_has_nothing_of_it(void **state)
+{
+	struct project_return plan = {0};
+	struct restore_table table = {.list = backups};
+
+	(void)state;
+	msg_text_edit(backups, BACKUP("c", "50", WHOLE) BACKUP("c", "200", WHOLE));
+	table.main = backups->snapshots[0];
+	assert_true(return_project_was_removed(&facts, &plan, &table));
+	plan.stack = (const Pb__Stack *)facts.stacks.items[0];
+	assert_false(return_project_was_removed(&facts, &plan, &table));
+	plan.stack = NULL;
+	table.main = backups->snapshots[1];
+	assert_false(return_project_was_removed(&facts, &plan, &table));
+	table.main = backups->snapshots[0];
+	msg_text_edit(backups, "data { name: rows }");
+	assert_false(return_project_was_removed(&facts, &plan, &table));
+}
+
+static void data_that_another_project_has_here_is_not_restored_again(void **state)
+{
+	struct restore_row row = {PB__BACKUP_ITEM__INIT, .action = ROW_RESTORED};
+	struct restore_table table = {.list = backups, .rows = &row, .n_rows = 1};
+
+	(void)state;
+	row.data.name = (char *)"rows";
+	add(&facts.copies, &pb__volume_copy__descriptor, LOST_ROWS);
+	return_spare_live_data(&facts, "shop", &table);
+	assert_int_equal(row.action, ROW_RESTORED);
+	add(&facts.copies, &pb__volume_copy__descriptor, ROWS_HERE);
+	return_spare_live_data(&facts, "shop", &table);
+	assert_int_equal(row.action, ROW_CLAIMED);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -213,6 +247,8 @@ int main(void)
 		TEST(the_projects_of_other_clusters_are_left_alone),
 		TEST(a_release_is_deployed_only_if_the_state_is_too_old_to_know_it),
 		TEST(a_repetition_replaces_no_data),
+		TEST(a_project_was_removed_only_if_a_later_state_has_nothing_of_it),
+		TEST(data_that_another_project_has_here_is_not_restored_again),
 		TEST(data_on_a_lost_node_is_missing),
 		TEST(so_is_data_that_a_restore_has_left_empty),
 		TEST(a_volume_without_a_record_is_missing_unless_a_backup_found_it_unused),

@@ -133,12 +133,13 @@ class User:
             if rounds[title] > ROUNDS_OF_ADVICE:
                 self.observer.report([Finding(4, f"after {ROUNDS_OF_ADVICE} rounds of advice: {title}")])
             else:
-                self.follow_problem(args, problems[0]["Choices"])
+                self.follow_problem(title, args)
 
-    def follow_problem(self, next_step: list[str] | None, choices: list[dict]) -> None:
-        """Takes the next step. If that prints no choices, draws one of those that the status has."""
+    def follow_problem(self, title: str, next_step: list[str] | None) -> None:
+        """Takes the next step. If that prints no choices and the problem stays, draws one from the status."""
         text = self.run(*next_step, role="next step").text if next_step else ""
         self.follow(text, 1)
+        choices = next((problem["Choices"] for problem in self.read_problems() if problem["Title"] == title), [])
         # A list of backups that names none rules out the choice that depends on one.
         has_backup = bool(re.search(r"^[0-9a-f]{8} ", text, re.MULTILINE))
         commands = [printed.as_arguments(choice["Command"]) for choice in choices
