@@ -214,6 +214,21 @@ void return_add_gaps_of_table(struct return_gaps *gaps, const char *project,
 	}
 }
 
+/* The state is saved after each deploy, so its release can be newer than the last backup of the data. */
+char *return_advise_on_failed_start(const char *project, const struct restore_table *table)
+{
+	const Pb__ProjectPoint *point = table->main != NULL ? table->main->point : NULL;
+	bool has_release = point != NULL && *point->release != 0;
+
+	for (size_t i = 0; has_release && i < table->n_rows; i++)
+		if (restore_row_changes_image(&table->rows[i]))
+			return sw_asprintf(
+				"To return to the release that wrote the backup: swarmctl "
+				"stack restore %s --release --snapshot %.8s",
+				project, table->main->id);
+	return sw_strdup("Run: swarmctl status");
+}
+
 /* Data that one slot of a service mounts. */
 struct use {
 	const struct return_facts *facts;

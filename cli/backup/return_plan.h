@@ -52,6 +52,8 @@ void return_gaps_add(struct return_gaps *gaps, char *owned_what, char *owned_nex
  */
 void return_add_gaps_of_table(struct return_gaps *gaps, const char *project,
 			      const struct restore_table *table, bool is_deployed);
+/** Returns the next step for a project that fails on the table's data. The caller frees it. */
+char *return_advise_on_failed_start(const char *project, const struct restore_table *table);
 /**
  * Adds the data that the stack's services lack, and returns whether there is any. If `stack` is NULL,
  * this is about the services that are in no stack.

@@ -356,6 +356,14 @@ static bool is_still_held(const Pb__ClusterResumeReply *reply, const char *proje
 	return false;
 }
 
+static char *advise_on_failed_start(const struct comeback *x, const char *project)
+{
+	for (size_t i = 0; i < x->n_projects; i++)
+		if (sw_streq(x->projects[i].name, project))
+			return return_advise_on_failed_start(project, &x->projects[i].choice.table);
+	return return_advise_on_failed_start(project, &(struct restore_table){0});
+}
+
 static void wait_for_projects(struct comeback *x, const Pb__ClusterResumeReply *reply)
 {
 	for (size_t i = 0; i < x->facts.stacks.n_items && !was_interrupted(x); i++) {
@@ -372,7 +380,7 @@ static void wait_for_projects(struct comeback *x, const Pb__ClusterResumeReply *
 			return_gaps_add(
 				&x->gaps,
 				sw_asprintf("%s has not come up: %s.", stack->name, err.msg),
-				sw_strdup("Run: swarmctl status"));
+				advise_on_failed_start(x, stack->name));
 	}
 }
 

@@ -234,3 +234,17 @@ const char *history_describe_kind(Pb__DataChangeKind kind)
 	/* A later release may know more kinds. */
 	return nouns[(size_t)kind < SW_COUNT(nouns) ? kind : PB__DATA_CHANGE_KIND__CHANGE_NONE];
 }
+
+const Pb__DataChange *history_find_last_of_release(const struct store *s, const Pb__Stack *stack)
+{
+	uint64_t id = id_of(stack->name, find_last_number(s, stack->name));
+	const Pb__DataChange *e =
+		(const Pb__DataChange *)store_get(s, PB__KIND__KIND_DATA_CHANGE, id);
+	const Pb__StackGeneration *g =
+		e != NULL ? (const Pb__StackGeneration *)store_get(
+				    s, PB__KIND__KIND_STACK_GENERATION, e->generation_id)
+			  : NULL;
+
+	return g != NULL && g->stack_id == stack->id && g->generation == stack->generation ? e
+											   : NULL;
+}

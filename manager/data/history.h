@@ -32,6 +32,8 @@ void history_expire(struct store_tx *tx);
 const Pb__DataChange *history_find_new(const struct store_tx *tx);
 /** Returns the entry that has made this kept data, or NULL. */
 const Pb__DataChange *history_find_maker(const struct store *s, const Pb__VolumeCopy *kept);
+/** Returns the project's last entry, or NULL if it has none or a deploy has followed it. */
+const Pb__DataChange *history_find_last_of_release(const struct store *s, const Pb__Stack *stack);
 /** Whether an entry of that time or later has given the data other files. */
 bool history_has_replaced(const struct store *s, const char *name, int64_t since_ms);
 /** Whether one of the project's last entries needs the generation. */

@@ -1,17 +1,23 @@
 /* Lists the problems of services: the judge's findings, and what is wrong with their routes and ports. */
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/history.h"
 #include "manager/overview/internal.h"
 #include "manager/store/completion.h"
 #include "proto/condition/task.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
+#include "proto/volume_group.h"
 
 #include <stdio.h>
 
 enum { CLOSEST_FIT_TTL_MS = 10000 }; /* how long describe_closest_fit caches a result */
+enum {
+	RECENT_CHANGE_MS = 24 * 3600 * 1000
+}; /* a failure within this time is shown beside a change */
 
 static Pb__Problem *new_problem(enum problem_id id, const Pb__Service *s)
 {
@@ -127,6 +133,55 @@ static bool deploy_has_changed_data(const struct store *store, const Pb__Service
 	return false;
 }
 
+/* Returns the node that still keeps what the change has replaced, or NULL. */
+static const struct store_object *find_keeper(const struct store *s, const Pb__DataChange *change,
+					      const Pb__ReplacedData *piece)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = store_next_volume_copy(s, piece->kept, &it)) != NULL;)
+		if (c->node_id == piece->node_id && history_find_maker(s, c) == change)
+			return store_get(s, PB__KIND__KIND_NODE, c->node_id);
+	return NULL;
+}
+
+/* A program may refuse the files that it has been given, and no rollback brings its own back. */
+static void offer_replaced_data(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s,
+				const Pb__Task *failing)
+{
+	const Pb__Stack *stack = store_stack(sv->store, s->stack_id);
+	const Pb__DataChange *change =
+		stack != NULL ? history_find_last_of_release(sv->store, stack) : NULL;
+
+	if (change == NULL || sv->context->now_ms - change->created_ms > RECENT_CHANGE_MS)
+		return;
+	sw_auto(ties) struct ties ties = ties_of_task(s, s->spec->task, failing);
+
+	for (size_t i = 0; i < change->n_pieces; i++) {
+		const Pb__ReplacedData *piece = change->pieces[i];
+		const struct store_object *node = find_keeper(sv->store, change, piece);
+
+		if (node == NULL || ties_find(&ties, piece->name) == NULL)
+			continue;
+		sw_autofree char *name = member_display_name(piece->name);
+		sw_autofree char *adopt = tie_command("adopt", piece->name);
+		sw_autofree char *kept = tie_quote(piece->kept);
+		sw_autofree char *label =
+			sw_asprintf("To give %s the files again that it had before %s", name,
+				    history_describe_kind(change->kind));
+
+		problem_add_choice(problem, label,
+				   sw_asprintf("%s %s --from %s --alone", adopt,
+					       store_object_name(PB__KIND__KIND_NODE, node), kept));
+	}
+}
+
+static bool is_failure_of_program(const struct finding *f)
+{
+	return f->task != NULL && (f->kind == FINDING_FAILING || f->kind == FINDING_CRASH_LOOP ||
+				   f->kind == FINDING_GAVE_UP);
+}
+
 static void check_service(struct survey *sv, const struct condition *c)
 {
 	const Pb__Service *s = c->service;
@@ -154,6 +209,8 @@ static void check_service(struct survey *sv, const struct condition *c)
 
 	if (*problem->rollback_stack != 0 && deploy_has_changed_data(sv->store, s))
 		problem_look_before_rollback(problem, s);
+	if (is_failure_of_program(f))
+		offer_replaced_data(sv, problem, s, f->task);
 	survey_add(sv, problem);
 }
 

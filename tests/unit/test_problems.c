@@ -11,6 +11,7 @@
 #include "base/str.h"
 #include "manager/control/explain.h"
 #include "manager/data/copies.h"
+#include "manager/data/history.h"
 #include "manager/overview/alerts.h"
 #include "manager/overview/overview.h"
 #include "proto/adopt_record.h"
@@ -657,6 +658,44 @@ static void a_restore_is_the_next_step_only_while_no_copy_can_be_reached(void **
 	tear_down();
 }
 
+/* Returns the command of the first choice in the status, or "". The caller frees it. */
+static char *first_choice(void)
+{
+	sw_automsg Pb__OverviewReply *reply = status(/* as_leader */ false);
+
+	for (size_t i = 0; i < reply->n_problems; i++)
+		if (reply->problems[i]->n_choices > 0)
+			return sw_strdup(reply->problems[i]->choices[0]->command);
+	return sw_strdup("");
+}
+
+static void a_service_that_fails_after_a_restore_is_offered_its_earlier_files(void **state)
+{
+	(void)state;
+	set_up("6");
+	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1;"
+	      "VOLUME_COPY kept name: \"shop_a.kept-2\" node_id: n1");
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+	sw_automsg Pb__ReplacedData *piece = msg_text_read(
+		&pb__replaced_data__descriptor, "name: shop_a node_id: n1 kept: \"shop_a.kept-2\"");
+
+	history_add(
+		tx,
+		&(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE, 1, "ann"},
+		piece);
+	commit(w, tx);
+	store_tx_free(tx);
+	apply("TASK shop restarting: true restarts: 7");
+	sw_autofree char *offer = first_choice();
+
+	assert_string_equal(offer, "swarmctl volume adopt shop_a n1 --from shop_a.kept-2 --alone");
+	apply("STACK shop generation: 2");
+	sw_autofree char *after_deploy = first_choice();
+
+	assert_string_equal(after_deploy, "");
+	tear_down();
+}
+
 static void a_remark_is_listed_last_and_does_not_count(void **state)
 {
 	(void)state;
@@ -724,6 +763,7 @@ int main(void)
 		cmocka_unit_test(an_update_that_has_lost_its_old_task_is_an_outage_within_seconds),
 		cmocka_unit_test(a_rollback_that_would_hide_data_is_no_next_step),
 		cmocka_unit_test(a_restore_is_the_next_step_only_while_no_copy_can_be_reached),
+		cmocka_unit_test(a_service_that_fails_after_a_restore_is_offered_its_earlier_files),
 		cmocka_unit_test(a_remark_is_listed_last_and_does_not_count),
 		cmocka_unit_test(an_alert_from_before_an_upgrade_gets_its_code_without_an_event),
 		cmocka_unit_test(an_operator_of_one_project_has_no_other_subject_explained),

@@ -239,6 +239,26 @@ static void data_that_another_project_has_here_is_not_restored_again(void **stat
 	assert_int_equal(row.action, ROW_CLAIMED);
 }
 
+static void a_project_that_fails_on_older_data_is_offered_the_release_that_wrote_it(void **state)
+{
+	struct restore_row row = {PB__BACKUP_ITEM__INIT, .action = ROW_RESTORED,
+				  .saved = PB__BACKUP_ITEM__INIT, .present_image = "pg:17"};
+	struct restore_table table = {.list = backups, .rows = &row, .n_rows = 1};
+
+	(void)state;
+	msg_text_edit(backups, BACKUP("c", "50", "id: abcdef0123 " WHOLE));
+	row.chosen = table.main = backups->snapshots[0];
+	row.saved.image = (char *)"pg:17";
+	sw_autofree char *same = return_advise_on_failed_start("shop", &table);
+
+	assert_string_equal(same, "Run: swarmctl status");
+	row.saved.image = (char *)"pg:16";
+	sw_autofree char *older = return_advise_on_failed_start("shop", &table);
+
+	assert_string_equal(older, "To return to the release that wrote the backup: swarmctl stack "
+				   "restore shop --release --snapshot abcdef01");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -249,6 +269,7 @@ int main(void)
 		TEST(a_repetition_replaces_no_data),
 		TEST(a_project_was_removed_only_if_a_later_state_has_nothing_of_it),
 		TEST(data_that_another_project_has_here_is_not_restored_again),
+		TEST(a_project_that_fails_on_older_data_is_offered_the_release_that_wrote_it),
 		TEST(data_on_a_lost_node_is_missing),
 		TEST(so_is_data_that_a_restore_has_left_empty),
 		TEST(a_volume_without_a_record_is_missing_unless_a_backup_found_it_unused),

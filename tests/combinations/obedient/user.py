@@ -109,7 +109,9 @@ class User:
 
     def follow(self, text: str, depth: int = 0) -> None:
         """Runs the next steps that a command has printed, one of its choices, and what those print in turn."""
-        choices = printed.find_choices(text)
+        # Each rollback leaves the other set of data behind. Whoever has chosen one does not go back and forth.
+        has_returned = "choice: stack rollback" in self.observer.steps[-1]
+        choices = [args for args in printed.find_choices(text) if not (has_returned and "rollback" in args)]
         commands = [(args, "next step") for args in printed.find_next_steps(text)]
         for args, role in commands + ([(self.random.choice(choices), "choice")] if choices else []):
             outcome = self.run(*args, role=role)
