@@ -4,8 +4,12 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "manager/data/copies.h"
+#include "manager/volumes/members.h"
 #include "proto/backup_retention.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/volume_group.h"
 
 #include <sys/param.h>
 
@@ -117,14 +121,48 @@ static void free_policy(void *policy)
 	msg_free(policy);
 }
 
-bool retention_carry_back(Pb__StackSpec *earlier, const Pb__Stack *present)
+/* Returns the policy under which data goes on that no service mounts, or NULL. */
+static Pb__BackupPolicy *find_last_backup_policy(const struct store_tx *tx, const char *name)
 {
-	if (present == NULL)
-		return false;
-	struct raising r = {index_backups(earlier->volume_policies, earlier->n_volume_policies),
-			    index_backups(present->volume_policies, present->n_volume_policies)};
+	const Pb__VolumeGroup *g = copies_find_group(tx, name);
+	sw_auto(gathering) struct gathering x = {0};
+
+	if (g == NULL)
+		return NULL;
+	members_gather_group(tx, g, &x);
+	return x.is_mounted ? NULL : group_policy(g)->backup;
+}
+
+/* After `down` or a rename, no stack speaks for the data that the earlier spec is going to mount. */
+static void index_unmounted_data(const struct store_tx *tx, Pb__ServiceSpec *spec,
+				 struct sw_strmap *backups)
+{
+	const Pb__ContainerSpec *container = spec->task != NULL ? spec->task->container : NULL;
+	Pb__Service service = PB__SERVICE__INIT;
+
+	service.spec = spec;
+	for (size_t i = 0; container != NULL && i < container->n_mounts; i++) {
+		sw_auto(ties) struct ties ties = ties_of_mount(&service, /* slot */ 1, i);
+		Pb__BackupPolicy *last =
+			ties.n > 0 ? find_last_backup_policy(tx, ties.items[0].name) : NULL;
+		const char *source = container->mounts[i]->source;
+
+		if (last != NULL && *source != 0)
+			sw_strmap_set(backups, source, last);
+	}
+}
+
+bool retention_carry_back(const struct store_tx *tx, Pb__StackSpec *earlier)
+{
+	const Pb__Stack *present = (const Pb__Stack *)store_find_by_name(
+		store_tx_get_store(tx), PB__KIND__KIND_STACK, earlier->name);
+	struct raising r = {index_backups(earlier->volume_policies, earlier->n_volume_policies)};
 	bool has_changed = false;
 
+	if (present != NULL)
+		r.present = index_backups(present->volume_policies, present->n_volume_policies);
+	for (size_t i = 0; i < earlier->n_services; i++)
+		index_unmounted_data(tx, earlier->services[i], &r.present);
 	for (size_t i = 0; i < r.earlier.n_entries; i++)
 		raise_for(&r, r.earlier.entries[i].key);
 	for (size_t i = 0; i < r.present.n_entries; i++)

@@ -4,12 +4,10 @@
  */
 #pragma once
 
-#include "proto/types.pb-c.h"
-
-#include <stdbool.h>
+#include "manager/store/tx.h"
 
 /**
- * Raises each `keep` in `earlier` to what the same data has in `present`, which may be NULL. Returns
- * whether that has changed any.
+ * Raises each `keep` in `earlier` to what the same data has in the deployed stack, or else to the last
+ * one that it had. Returns whether that has changed any.
  */
-bool retention_carry_back(Pb__StackSpec *earlier, const Pb__Stack *present);
+bool retention_carry_back(const struct store_tx *tx, Pb__StackSpec *earlier);

@@ -304,13 +304,10 @@ static bool is_commit_or_empty(const char *text)
 			      (text[n_digits] == 0 || sw_streq(text + n_digits, "-dirty")));
 }
 
-static void keep_retention(const struct store *store, Pb__StackSpec *earlier,
+static void keep_retention(const struct store_tx *tx, Pb__StackSpec *earlier,
 			   Pb__StackApplyReply *reply)
 {
-	const struct store_object *present =
-		store_find_by_name(store, PB__KIND__KIND_STACK, earlier->name);
-
-	if (retention_carry_back(earlier, (const Pb__Stack *)present))
+	if (retention_carry_back(tx, earlier))
 		msg_add_str(&reply->notes, &reply->n_notes,
 			    "The larger of each \"keep\" stays in force, so that no later backup "
 			    "is removed");
@@ -334,7 +331,7 @@ static int deploy(struct control *c, struct store_tx *tx, const Pb__StackApplyRe
 	int rc = 0;
 
 	if (is_release)
-		keep_retention(c->env.store, request.spec, reply);
+		keep_retention(tx, request.spec, reply);
 	else
 		rc = old_client_complete_deploy(c->env.store, &request, err);
 	if (rc == 0)
@@ -380,7 +377,7 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 	msg_add(&result->notes, &result->n_notes,
 		sw_asprintf("Returning to generation %llu",
 			    (unsigned long long)target->generation));
-	keep_retention(c->env.store, spec, result);
+	keep_retention(tx, spec, result);
 	kept_note_rollback(c->env.store, target, result);
 	rc = apply_or_plan(c, tx,
 			   &(Pb__StackApplyRequest){.spec = spec,

@@ -3,6 +3,7 @@
 /* Tests what a release is named and consists of, how it is deployed again, and who may have it kept. */
 #include "base/str.h"
 #include "manager/control/releases.h"
+#include "manager/data/copies.h"
 #include "proto/format_features.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
@@ -291,11 +292,14 @@ static void and_one_that_an_earlier_leader_has_updated(void **state)
 #define OF_VOLUME(v, keep) "volume_policies { source: " v " " BACKUP(keep) "} "
 #define APART              SERVICE("s_a", "image: a " VOLUME("a")) SERVICE("s_b", "image: b " VOLUME("b"))
 #define TOGETHER           SERVICE("s_a", "image: a " VOLUME("a") VOLUME("b"))
+#define ONLY_B             SERVICE("s_b", "image: b " VOLUME("b"))
 #define LAST(n)            "keep_last: " #n " "
 #define USUAL_PERIODS      "keep_daily: 7 keep_weekly: 4 keep_monthly: 6"
 
 static const struct way_back {
 	const char *earlier, *present, *expected;
+	const char
+		*unmounted; /* the last policy of the volume a, which `present` has left behind */
 } ways_back[] = {
 	{APART OF_PROJECT(LAST(1)), APART OF_PROJECT(LAST(30)), OF_PROJECT(LAST(30))},
 	{APART OF_PROJECT(LAST(30)), APART OF_PROJECT(LAST(1)), OF_PROJECT(LAST(30))},
@@ -320,6 +324,10 @@ static const struct way_back {
 	/* Volumes that stay together must go on having one policy. */
 	{TOGETHER OF_VOLUME("a", LAST(1)) OF_VOLUME("b", LAST(1)),
 	 TOGETHER OF_VOLUME("a", LAST(30)), OF_VOLUME("a", LAST(30)) OF_VOLUME("b", LAST(30))},
+	/* Data that no service mounts goes on under its last policy, as it does after `down`. */
+	{APART OF_PROJECT(LAST(1)), ONLY_B OF_PROJECT(LAST(1)), OF_PROJECT(LAST(30)),
+	 BACKUP(LAST(30))},
+	{APART OF_VOLUME("a", LAST(2)), ONLY_B, OF_VOLUME("a", LAST(30)), BACKUP(LAST(30))},
 };
 
 static void roll_back(void)
@@ -329,6 +337,19 @@ static void roll_back(void)
 	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
 
 	assert_int_equal(handle_request(world, ctl_tx_for_stack_rollback, r, reply), 0);
+}
+
+static void add_unmounted_volume(const char *policy)
+{
+	sw_autofree char *text =
+		sw_asprintf("id: 7 members { name: a } primary_id: 9 policy { %s }", policy);
+	struct store_tx *tx = store_tx_new(world->store, world->now_ms);
+
+	store_tx_create(tx, PB__KIND__KIND_VOLUME_GROUP,
+			msg_text_read(&pb__volume_group__descriptor, text));
+	copies_record_unused(tx, "a", 9)->group_id = 7;
+	commit(world, tx);
+	store_tx_free(tx);
 }
 
 static void try_way_back(size_t index, bool is_release)
@@ -350,6 +371,8 @@ static void try_way_back(size_t index, bool is_release)
 
 	free(deploy(present));
 	run_until_idle(world);
+	if (way->unmounted != NULL)
+		add_unmounted_volume(way->unmounted);
 	if (is_release)
 		deploy_release(release);
 	else
