@@ -70,6 +70,9 @@ def judge_choice(restore: Restore, name: str, chosen: Snapshot | None) -> Iterat
             right = right | {rival} if restore.project else {rival}
         elif chosen or not restore.project:  # the project has no snapshot that this data would have to match
             right = {rival, newest(s for s in pool if name in s.members)} - {None}
+    # The release that comes back may be unable to use later data. Rule 6 still has that backup named.
+    if restore.with_release and whole and name in whole.members and mount and mount.has_own_schedule:
+        right = {whole}
     if restore.snapshot:
         right = {s for s in pool if s.id == restore.snapshot and name in s.members}
     if right and chosen not in right and chosen not in restore.newer_snapshots:
