@@ -68,6 +68,7 @@ static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t 
 		"table {{.Name}}\t{{.Size}}\t{{.Since}}\t{{.Reason}}\t{{.ToDeleteIt}}";
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 22);
 	sw_autojson json_t *leftovers = json_array();
+	bool has_kept_data = false;
 
 	for (size_t i = 0; i < list->n_items; i++) {
 		const Pb__Leftover *l = list->items[i]->leftover;
@@ -75,6 +76,7 @@ static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t 
 
 		if (l == NULL || row == NULL)
 			continue;
+		has_kept_data |= *l->original != 0;
 		json_array_append_new(
 			leftovers,
 			json_pack("{sO, sO, so, ss, ss}", "Name", json_object_get(row, "Name"),
@@ -88,6 +90,10 @@ static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t 
 		return err->code;
 	fprintf(f, "\nNo service uses the following data. It stays until you delete it.\n%s",
 		sw_buf_str(&text));
+	if (has_kept_data)
+		fputs("Kept data may have writes that exist nowhere else. To put it back, use "
+		      "\"swarmctl volume adopt VOLUME --from KEPT\".\n",
+		      f);
 	return 0;
 }
 

@@ -59,8 +59,8 @@ static const Pb__DataItem *find_replaced(const Pb__DataListReply *list, const ch
 	return NULL;
 }
 
-/* A rollback would return to another release, and leave the copy where it is. */
-static void print_way_back(struct cli *cli, const Pb__VolumeCarryReply *started)
+/* Returns NULL unless a node has reported what the carry has replaced. The caller frees the result. */
+static char *find_way_back(struct cli *cli, const Pb__VolumeCarryReply *started)
 {
 	const char *name = started->carries->items[0]->to;
 	Pb__DataListRequest request = PB__DATA_LIST_REQUEST__INIT;
@@ -68,17 +68,27 @@ static void print_way_back(struct cli *cli, const Pb__VolumeCarryReply *started)
 	struct sw_error ignored; /* the failure of the services is the one to report */
 
 	request.stack = started->project;
-	if (started->change == 0 ||
-	    cli_call_rpc(cli, METHOD_DataList, &request.base, &list, &ignored) != 0)
-		return;
+	if (cli_call_rpc(cli, METHOD_DataList, &request.base, &list, &ignored) != 0)
+		return NULL;
 	const Pb__DataItem *kept = find_replaced(list, name, started->change);
 
 	if (kept == NULL)
-		return;
+		return NULL;
 	sw_autofree char *adopt = tie_command("adopt", name), *from = tie_quote(kept->name);
 
-	fprintf(stderr, "To take the copy back, run: %s %s --from %s --alone\n", adopt, kept->node,
-		from);
+	return sw_asprintf("%s %s --from %s --alone", adopt, kept->node, from);
+}
+
+/* A rollback would return to another release, and leave the copy where it is. */
+static void print_way_back(struct cli *cli, const Pb__VolumeCarryReply *started)
+{
+	sw_autofree char *command = started->change != 0 ? find_way_back(cli, started) : NULL;
+
+	if (command != NULL)
+		fprintf(stderr, "To take the copy back, run: %s\n", command);
+	else
+		fprintf(stderr, "To see what the copy has replaced, run: swarmctl stack data %s\n",
+			started->project);
 }
 
 static int follow(struct cli *cli, const Pb__VolumeCarryReply *started, struct sw_error *err)

@@ -291,6 +291,7 @@ static int wait_for_services(struct waiting *waiting, uint64_t stack_id, uint64_
 				    .start_is_enough = is_up && dialect()->start_is_enough,
 				    .fails_on_unhealthy = dialect()->fails_on_unhealthy},
 			  .excuses_jobs = rollback_requested && stack_id != 0,
+			  .has_replaced_data = waiting->has_replaced_data,
 			  .service_id = service_id,
 			  .names = waiting->deployed_services},
 		.all_printed = SW_BUF_INIT(64 << 20),

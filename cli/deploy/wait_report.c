@@ -148,6 +148,13 @@ static char *next_step_of(const struct condition *c)
 			 : sw_asprintf("swarmctl explain %s", c->service->spec->name);
 }
 
+static const char *describe_step(const Pb__Service *s, const char *step)
+{
+	if (s->prev_spec == NULL)
+		return "see why";
+	return strstr(step, " rollback ") != NULL ? "go back" : "see its data before you go back";
+}
+
 static void print_consequences(const struct reporter *out, const struct wait_scope *scope,
 			       const struct progress *p)
 {
@@ -157,10 +164,9 @@ static void print_consequences(const struct reporter *out, const struct wait_sco
 	if (p->n_wanted > 0 &&
 	    (service_update_is_paused(s) || has_failed_by(p, FINDING_ROLLED_BACK)))
 		print_what_runs(out, scope, s);
-	if (has_failed_by(p, FINDING_UPDATE_PAUSED)) {
+	if (has_failed_by(p, FINDING_UPDATE_PAUSED) && !scope->has_replaced_data) {
 		step = next_step_of(&p->condition);
-		fprintf(out->err, "To %s, run: %s\n", s->prev_spec != NULL ? "go back" : "see why",
-			step);
+		fprintf(out->err, "To %s, run: %s\n", describe_step(s, step), step);
 	} else if (s->block != PB__BLOCK__BLOCK_NONE) {
 		step = job_kill_command(s);
 		fprintf(out->err, "To give up that run, run: %s\n", step);

@@ -17,6 +17,7 @@ struct wait_scope {
 	char *const *names;  /* the services that it deployed, or NULL */
 	/* It has rolled a stack back. An old migration may well reject the newer data. */
 	bool excuses_jobs;
+	bool has_replaced_data; /* so a rollback would not take the change back */
 
 	struct sw_strmap name_set; /* the same as `names` */
 	struct ordered_map known;  /* the command's own services in the first snapshot, by ID */

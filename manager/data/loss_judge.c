@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
+#include "proto/data_mark.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
@@ -19,9 +20,11 @@ enum { NEARBY_PLACES_MAX = 1000 };
 
 /* ---- who still has the data ---- */
 
+/* A mount that is marked as shared may be a helper's, such as a backup's, which keeps no data in use. */
 static bool is_writer(const Pb__Service *s, const struct place *p)
 {
-	return p->is_writable && !service_is_job(s);
+	return p->is_writable && !service_is_job(s) &&
+	       data_mark_at(s->spec, p->target) != DATA_SHARED;
 }
 
 void loss_judge_add_mounter(struct search *search, const Pb__Service *s)

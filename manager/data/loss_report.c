@@ -45,10 +45,10 @@ static char *advise(const struct loss *l)
 			"stack, --prune) and --carry %s=%s",
 			l->heir, l->place->service, from, to);
 	if (l->keeper != NULL)
-		return sw_asprintf(
-			"%s goes on using them; to carry them along, change that service "
-			"in the same deploy",
-			l->keeper);
+		return sw_asprintf("the service %s goes on using them; to carry them along, change "
+				   "that service "
+				   "in the same deploy",
+				   l->keeper);
 	if (l->is_guess && l->can_carry && !l->has_rival)
 		return sw_asprintf(
 			"if %s takes the place of %s and can read its files, add --carry %s",

@@ -115,6 +115,15 @@ static bool is_orphan(const struct data_review *r, const Pb__Service *s)
 	       stack_index_find(r->declared, s->spec->name) == NULL;
 }
 
+/* Its mark says that it expects a service like the newcomer, which has the data at another path. */
+static bool is_marked_helper(struct data_review *r, const Pb__Service *s, const struct tally *t)
+{
+	const struct place *p = places_find_name(review_places_before(r, s, 1), t->name);
+
+	return s->stack_id == t->newcomer->stack_id && !sw_streq(p->target, t->newcomer_target) &&
+	       data_mark_at(s->spec, p->target) == DATA_SHARED;
+}
+
 static void add_unchanged_users(struct data_review *r, const struct ordered_map *changed,
 				const Pb__VolumeCopy *c, struct tally *t)
 {
@@ -129,7 +138,7 @@ static void add_unchanged_users(struct data_review *r, const struct ordered_map 
 			continue;
 		uint32_t n = count_before(r, s, t);
 
-		if (n == 0)
+		if (n == 0 || is_marked_helper(r, s, t))
 			continue;
 		t->before += n;
 		t->after += n;

@@ -73,21 +73,37 @@ static bool has_live_copy(const struct store *s, const char *name)
 	return false;
 }
 
-/* Tasks may have written since, so a restore is the next step only while no copy can be reached. */
-static void advise_on_newer_set(Pb__Problem *problem, const Pb__UnseenBackup *first,
-				const char *restore, bool replaces_data)
+static bool is_of_one_snapshot(const struct newer_set *set)
 {
+	for (size_t i = 0; i < set->n; i++)
+		if (i == NAMED_BACKUPS_MAX ||
+		    !sw_streq(set->named[i]->snapshot, set->named[0]->snapshot))
+			return false;
+	return *set->named[0]->snapshot != 0;
+}
+
+/* Tasks may have written since, so a restore is the next step only while no copy can be reached. */
+static void advise_on_newer_set(Pb__Problem *problem, const struct newer_set *set,
+				const char *restore)
+{
+	const Pb__UnseenBackup *first = set->named[0];
 	sw_autofree char *name = member_display_name(first->member);
 	sw_autofree char *label = sw_asprintf("To go without the backup of %s", name);
 
-	if (!replaces_data) {
+	if (!set->replaces_data) {
 		problem_set_next_step(problem, sw_strdup(restore));
 	} else {
+		/* Without a snapshot, a restore may pass over this backup, or ask which one is meant. */
+		sw_autofree char *exact =
+			is_of_one_snapshot(set)
+				? sw_asprintf("%s --snapshot %.8s", restore, first->snapshot)
+				: sw_strdup(restore);
+
 		problem_set_next_step(problem, *first->project != 0
-						       ? sw_asprintf("%s --dry-run", restore)
+						       ? sw_asprintf("%s --dry-run", exact)
 						       : tie_command("inspect", first->member));
 		problem_add_choice(problem, "To replace what is in use with the backup",
-				   sw_strdup(restore));
+				   take_ptr(&exact));
 	}
 	problem_add_choice(problem, label, tie_command("forget", first->member));
 }
@@ -113,7 +129,7 @@ static void add_newer_set(struct survey *sv, const Pb__BackupTarget *target, con
 	}
 	if (set->n > NAMED_BACKUPS_MAX)
 		problem_add_detail(problem, "There are %zu more.", set->n - NAMED_BACKUPS_MAX);
-	advise_on_newer_set(problem, first, command, set->replaces_data);
+	advise_on_newer_set(problem, set, command);
 	survey_add(sv, problem);
 }
 

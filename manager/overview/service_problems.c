@@ -145,17 +145,28 @@ static const struct store_object *find_keeper(const struct store *s, const Pb__D
 	return NULL;
 }
 
-/* A program may refuse the files that it has been given, and no rollback brings its own back. */
-static void offer_replaced_data(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s,
-				const Pb__Task *failing)
+/* Returns the change that has lately given the service other files, unless a deploy has followed. */
+static const Pb__DataChange *find_recent_change(const struct survey *sv, const Pb__Service *s)
 {
 	const Pb__Stack *stack = store_stack(sv->store, s->stack_id);
 	const Pb__DataChange *change =
 		stack != NULL ? history_find_last_of_release(sv->store, stack) : NULL;
 
 	if (change == NULL || sv->context->now_ms - change->created_ms > RECENT_CHANGE_MS)
-		return;
-	sw_auto(ties) struct ties ties = ties_of_task(s, s->spec->task, failing);
+		return NULL;
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+
+	for (size_t i = 0; i < change->n_pieces; i++)
+		if (ties_find(&ties, change->pieces[i]->name) != NULL)
+			return change;
+	return NULL;
+}
+
+/* A program may refuse the files that it has been given, and no rollback brings its own back. */
+static void offer_replaced_data(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s,
+				const Pb__DataChange *change)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
 
 	for (size_t i = 0; i < change->n_pieces; i++) {
 		const Pb__ReplacedData *piece = change->pieces[i];
@@ -176,10 +187,50 @@ static void offer_replaced_data(const struct survey *sv, Pb__Problem *problem, c
 	}
 }
 
+static bool is_paused_update(const struct finding *f)
+{
+	return f->kind == FINDING_UPDATE_PAUSED || f->kind == FINDING_ROLLBACK_PAUSED;
+}
+
 static bool is_failure_of_program(const struct finding *f)
 {
-	return f->task != NULL && (f->kind == FINDING_FAILING || f->kind == FINDING_CRASH_LOOP ||
-				   f->kind == FINDING_GAVE_UP);
+	return f->kind == FINDING_FAILING || f->kind == FINDING_CRASH_LOOP ||
+	       f->kind == FINDING_GAVE_UP;
+}
+
+/* The update that a carry begins only restarts the tasks, so there is nothing to roll back. */
+static bool is_only_restart(const Pb__Service *s)
+{
+	if (s->prev_spec == NULL || s->prev_spec->task == NULL || s->update->is_of_stack)
+		return false;
+	sw_automsg Pb__ServiceSpec *before = msg_clone_of(Pb__ServiceSpec, s->prev_spec);
+
+	before->task->force_update = s->spec->task->force_update;
+	return msg_equal(&before->base, &s->spec->base);
+}
+
+static void advise_after_data_change(const struct survey *sv, Pb__Problem *problem,
+				     const struct condition *c, const struct finding *f)
+{
+	const Pb__Service *s = c->service;
+	bool has_failed_to_restart = is_paused_update(f) && is_only_restart(s);
+
+	if (!has_failed_to_restart && !is_failure_of_program(f))
+		return;
+	const Pb__DataChange *change = find_recent_change(sv, s);
+
+	if (change == NULL)
+		return;
+	if (has_failed_to_restart && c->n_running >= c->n_replicas) {
+		/* Its files have been put back since. Only another update ends the pause. */
+		problem_set_next_step(
+			problem, sw_asprintf("swarmctl service update --force %s", s->spec->name));
+		return;
+	}
+	if (has_failed_to_restart)
+		problem_set_next_step(problem,
+				      sw_asprintf("swarmctl service logs %s", s->spec->name));
+	offer_replaced_data(sv, problem, s, change);
 }
 
 static void check_service(struct survey *sv, const struct condition *c)
@@ -209,8 +260,7 @@ static void check_service(struct survey *sv, const struct condition *c)
 
 	if (*problem->rollback_stack != 0 && deploy_has_changed_data(sv->store, s))
 		problem_look_before_rollback(problem, s);
-	if (is_failure_of_program(f))
-		offer_replaced_data(sv, problem, s, f->task);
+	advise_after_data_change(sv, problem, c, f);
 	survey_add(sv, problem);
 }
 

@@ -177,6 +177,18 @@ static void continue_series(const struct store_tx *tx, Pb__GroupMember *m, const
 		m->series = member_series(original);
 }
 
+/* The service may have written to its new volume on another node than the one that has the original. */
+static uint64_t find_node_of_replaced(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				      const char *name)
+{
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
+		if (c->node_id != g->primary_id && !c->unchanged)
+			return c->node_id;
+	return g->primary_id;
+}
+
 static void record_in_history(struct store_tx *tx, const struct carry *carry,
 			      const Pb__GroupMember *m, uint64_t node_id)
 {
@@ -214,7 +226,7 @@ int carry_begin(struct store_tx *tx, const struct carry *carry, uint64_t *ret_gr
 	g = row_load(tx, members_unite(tx, &(struct gathering){from->node_id, &copy, 1}));
 	m = (Pb__GroupMember *)group_find_member(g, to);
 	SW_ASSERT(m != NULL);
-	record_in_history(tx, carry, m, g->primary_id);
+	record_in_history(tx, carry, m, find_node_of_replaced(tx, g, to));
 	m->origin = PB__ORIGIN__ORIGIN_COPY;
 	displace_other_copies(tx, g, to);
 	m->epoch++;

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 110 s
+# Test: functional, 130 s
 # Edits that would hide a project's data, or give it a second writer or another major version (docs/operate/risks.md).
 # Each is named before anything changes, and the printed commands bring the files back.
 # shellcheck disable=SC2317
@@ -173,6 +173,32 @@ check "it has tables" inside db_db 'echo tables >/pg/file'
 risk='major-version: .*16.*17'
 check "a deploy that lacks the variable is named" refuses up --refuse-risks
 check "it goes" laptop down -v
+
+echo "== a carry gives a program another version's files, which were on another node"
+server() { # VERSION VOLUME
+	echo "db: {<<: *app, volumes: [\"$2:/pg\"], environment: {V: $1}, deploy: {update_config: {monitor: 3s}},
+    command: [sh, -c, '[ -e /pg/version ] || echo \$\$V >/pg/version; grep \$\$V /pg/version && exec sleep 1d']}"
+}
+write_project db "$(server 15 rows)"
+check "version 15 is deployed" up
+check "its node is paused" ctl n1 node update --availability pause n2
+check "the other one is not" ctl n1 node update --availability active n1
+write_project db "$(server 16 blank)"
+check "version 16 gets a new volume" up --yes
+check "it has new rows" inside db_db 'echo new >/pg/file'
+check "both nodes take tasks" ctl n1 node update --availability active n2
+check "the carry fails" remember not laptop volume carry --yes db_rows
+check "it advises no rollback" not grep rollback "$work_dir/said"
+adopt_command='swarmctl volume adopt db_blank n1 --from [^ ]+ --alone'
+check "it prints the way back" was_told "$adopt_command"
+check "so does the status" output_matches "$adopt_command" not laptop status
+sed -i 's/--alone$/--alone --yes/' "$work_dir/said"
+check "that command works" follow_advice "$adopt_command --yes"
+check "the new rows are back" within 20 output_is new inside db_db 'cat /pg/file'
+check "the status asks for a restart" within 20 output_matches "service update --force db_db" not laptop status
+check "which works" laptop service update --force db_db
+check "it goes" laptop down -v
+ctl n1 node update --availability pause n1 >/dev/null
 
 echo "== false alarms"
 mkdir -p ../app/conf && cd ../app || exit

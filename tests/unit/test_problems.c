@@ -650,11 +650,12 @@ static void a_restore_is_the_next_step_only_while_no_copy_can_be_reached(void **
 	(void)state;
 	set_up("6");
 	apply("BACKUP_TARGET v survey { read_ms: 1 unseen { member: shop_gone project: shop "
-	      "time_ms: 5 } }");
+	      "time_ms: 5 snapshot: abcdef0123 } }");
 	expect_listed("newer-backup", "", "swarmctl stack restore shop");
 	apply("BACKUP_TARGET v survey { restored_ms: 1 }; VOLUME_COPY gone name: shop_gone "
 	      "node_id: n1");
-	expect_listed("newer-backup", "", "swarmctl stack restore shop --dry-run");
+	expect_listed("newer-backup", "",
+		      "swarmctl stack restore shop --snapshot abcdef01 --dry-run");
 	tear_down();
 }
 

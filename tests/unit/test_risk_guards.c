@@ -226,6 +226,17 @@ static void a_marked_newcomer_does_not_cover_for_another(void **state)
 		   "second-writer: service shop_db");
 }
 
+static void a_marked_helper_neither_covers_for_a_rename_nor_objects_to_its_undoing(void **state)
+{
+#define HELPER   BACKUP_WITH(MARK("/from", "shared"), "/from")
+#define MISTAKEN WITH_IMAGE("shop_db", "replicas: 1", "pg@17", VOLUME_AT("oops", "/pg/data"))
+	(void)state;
+	up(HELPER SERVER("shop_db", "1"));
+	assert_has(plan(PG17, HELPER MISTAKEN), "hidden-data: service shop_db");
+	up(HELPER MISTAKEN);
+	assert_null(strstr(plan(PG17, HELPER SERVER("shop_db", "1")), "second-writer"));
+}
+
 /* ---- everyday edits ---- */
 
 #define UPLOADS(name, settings) WITH_IMAGE(name, settings, "site", VOLUME_AT("uploads", "/up"))
@@ -396,6 +407,7 @@ int main(void)
 		GUARD_TEST(data_whose_replacement_is_newer_is_a_notice),
 		GUARD_TEST(a_second_server_is_a_risk_beside_another_writer),
 		GUARD_TEST(a_marked_newcomer_does_not_cover_for_another),
+		GUARD_TEST(a_marked_helper_neither_covers_for_a_rename_nor_objects_to_its_undoing),
 		GUARD_TEST(everyday_edits_are_risks_without_marks),
 		GUARD_TEST(everyday_edits_are_no_risks_with_marks),
 		GUARD_TEST(a_mark_says_nothing_about_the_data_that_its_mount_replaces),
