@@ -15,9 +15,8 @@
 #include <stdio.h>
 
 enum { CLOSEST_FIT_TTL_MS = 10000 }; /* how long describe_closest_fit caches a result */
-enum {
-	RECENT_CHANGE_MS = 24 * 3600 * 1000
-}; /* a failure within this time is shown beside a change */
+/* For so long after its data was replaced, a failing service is offered its earlier files. */
+enum { RECENT_CHANGE_MS = 7 * 24 * 3600 * 1000 };
 
 static Pb__Problem *new_problem(enum problem_id id, const Pb__Service *s)
 {
