@@ -43,6 +43,8 @@ static int check_first(struct cli *cli, Pb__VolumeCarryRequest request, struct s
 
 	if (is_dry_run)
 		print_plan(plan->carries->items[0]);
+	for (size_t i = 0; i < plan->n_warnings; i++)
+		cli_warn("%s", plan->warnings[i]);
 	return carry_check_list(&check, plan->carries, err);
 }
 
@@ -127,7 +129,5 @@ int cmd_volume_carry(struct cli *cli, struct sw_error *err)
 		return 0;
 	if (call(cli, &request, &reply, err) != 0)
 		return err->code;
-	for (size_t i = 0; i < reply->n_warnings; i++)
-		cli_warn("%s", reply->warnings[i]);
 	return follow(cli, reply, err);
 }

@@ -5,6 +5,7 @@
 #include "manager/data/anonymous.h"
 #include "manager/data/copies.h"
 #include "manager/data/internal.h"
+#include "proto/data_mark.h"
 #include "proto/held_data.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -58,6 +59,13 @@ bool left_behind_had_place(const struct store_tx *tx, const char *name, const ch
 	return false;
 }
 
+/* Another service with a shared mount at another path, such as a backup's, does not go on with the data. */
+static bool is_marked_helper(const Pb__DataPlace *was, const Pb__Service *s, const struct place *p)
+{
+	return was != NULL && !sw_streq(was->target, p->target) &&
+	       data_mark_at(s->spec, p->target) == DATA_SHARED;
+}
+
 /* Returns a service that mounts the data, as far as the record knows, or NULL. */
 static const Pb__Service *find_mounter(const struct store_tx *tx, const Pb__VolumeCopy *c,
 				       bool must_write)
@@ -73,7 +81,9 @@ static const Pb__Service *find_mounter(const struct store_tx *tx, const Pb__Volu
 
 		if (p == NULL || !p->holds_data)
 			continue;
-		if (!must_write || (p->is_writable && service_count_writers(s) > 0))
+		bool writes = p->is_writable && service_count_writers(s) > 0;
+
+		if (!must_write || (writes && !is_marked_helper(c->hidden_from, s, p)))
 			return s;
 	}
 	return NULL;
@@ -166,8 +176,9 @@ void left_behind_drop_former_place(struct store_tx *tx, const Pb__VolumeCopy *c,
 /* A reader or a job, such as one that saves the old files, does not go on with a server's data. */
 static bool is_return(const Pb__DataPlace *was, const Pb__Service *s, const struct place *p)
 {
-	return (p->is_writable && !service_is_job(s)) || was->n_writers == 0 ||
-	       sw_streq(was->service, s->spec->name);
+	bool goes_on_writing = p->is_writable && !service_is_job(s) && !is_marked_helper(was, s, p);
+
+	return goes_on_writing || was->n_writers == 0 || sw_streq(was->service, s->spec->name);
 }
 
 static void note_return(struct store_tx *tx, const Pb__Service *s, const struct place *p)

@@ -7,11 +7,14 @@
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
 #include "manager/data/left_behind.h"
+#include "manager/data/places.h"
 #include "manager/data/replaced_data.h"
 #include "manager/store/features.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/mounters.h"
+#include "manager/volumes/row.h"
 #include "proto/deploy/plan.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
@@ -526,14 +529,57 @@ int carry_plan_pairs(struct data_review *r, Pb__StackApplyReply *reply, struct s
 
 /* ---- volume carry ---- */
 
+/* The copy is made on the original's node, and no task can start with data on two nodes. */
+static int check_other_data(const struct store_tx *tx, const struct carry *c, struct sw_error *err)
+{
+	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, c->service_id);
+	sw_auto(ties) struct ties ties = ties_of_slot(s, c->slot);
+
+	for (size_t i = 0; i < ties.n; i++) {
+		const struct tie *tie = &ties.items[i];
+		const Pb__VolumeCopy *other = copies_find_for_slot(tx, tie->name, s->id, c->slot);
+		bool holds_task = other != NULL && tie->hold == HOLD_HARD && !other->unchanged;
+
+		if (!holds_task || other->node_id == c->from->node_id || sw_streq(tie->name, c->to))
+			continue;
+		sw_autofree char *name = member_display_name(tie->name);
+		sw_autofree char *move = tie_command("move", tie->name);
+
+		return sw_fail(err, SW_EPRECOND,
+			       "%s also has %.150s, which is on another node. First run: %s %s",
+			       s->spec->name, name, move,
+			       row_node_name(store_tx_get_store(tx), c->from->node_id));
+	}
+	return 0;
+}
+
+static void warn_of_other_image(const struct store_tx *tx, const struct carry *c,
+				struct outcome *out)
+{
+	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, c->service_id);
+	const char *writer = c->from->hidden_from != NULL ? c->from->hidden_from->image_line : "";
+	sw_autofree char *image = service_image_line(s->spec);
+	sw_autofree char *name = member_display_name(c->from->name);
+
+	if (*writer != 0 && !sw_streq(writer, image))
+		msg_add(out->warnings, out->n_warnings,
+			sw_asprintf("%s was written by %s, but %s has the image %s, which may "
+				    "refuse those files or convert them",
+				    name, writer, s->spec->name, image));
+}
+
 int carry_plan_request(struct store_tx *tx, const Pb__VolumeCarryRequest *request,
 		       Pb__VolumeCarryReply *reply, struct sw_error *err)
 {
 	struct outcome out = {&reply->carries, &reply->warnings, &reply->n_warnings};
 	sw_auto(named_carry) struct named_carry named = {0};
 
-	if (resolve_pair(tx, /* declared */ NULL, request->name, request->to, &named, err) != 0 ||
-	    begin(tx, &named.carry, &out, err) != 0)
+	if (resolve_pair(tx, /* declared */ NULL, request->name, request->to, &named, err) != 0)
+		return err->code;
+	if (check_other_data(tx, &named.carry, err) != 0)
+		return err->code;
+	warn_of_other_image(tx, &named.carry, &out);
+	if (begin(tx, &named.carry, &out, err) != 0)
 		return err->code;
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, named.carry.service_id);
 

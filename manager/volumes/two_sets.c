@@ -3,8 +3,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/left_behind.h"
+#include "manager/data/places.h"
 #include "manager/volumes/carry_plan.h"
 #include "proto/condition/problems.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 #include "proto/volume_name.h"
@@ -28,6 +30,37 @@ static bool writes_to(const Pb__StackSpec *spec, const char *name)
 	return false;
 }
 
+static bool service_keeps_data(const Pb__Service *s)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+
+	for (size_t i = 0; i < ties.n; i++)
+		if (ties.items[i].hold == HOLD_HARD)
+			return true;
+	return false;
+}
+
+/* Another service may have converted its files since, and its earlier program would refuse them. */
+static bool changes_program_of_other_data(const struct store *s, const Pb__StackSpec *earlier,
+					  const char *returning_service)
+{
+	for (size_t i = 0; i < earlier->n_services; i++) {
+		const Pb__ServiceSpec *spec = earlier->services[i];
+		const Pb__Service *now = (const Pb__Service *)store_find_by_name(
+			s, PB__KIND__KIND_SERVICE, spec->name);
+
+		if (now == NULL || sw_streq(spec->name, returning_service) ||
+		    !service_keeps_data(now))
+			continue;
+		sw_autofree char *earlier_image = service_image_line(spec);
+		sw_autofree char *present_image = service_image_line(now->spec);
+
+		if (!sw_streq(earlier_image, present_image))
+			return true;
+	}
+	return false;
+}
+
 /* Returns the last generation that has worked with the data, or 0. */
 static uint64_t find_generation_with(const struct store *s, const Pb__VolumeCopy *hidden)
 {
@@ -42,7 +75,9 @@ static uint64_t find_generation_with(const struct store *s, const Pb__VolumeCopy
 	     (g = store_next_generation(s, stack->id, &it)) != NULL;) {
 		bool is_possible = !g->failed && g->generation != stack->generation;
 
-		if (is_possible && g->generation > last && writes_to(g->spec, hidden->name))
+		if (!is_possible || g->generation < last || !writes_to(g->spec, hidden->name))
+			continue;
+		if (!changes_program_of_other_data(s, g->spec, hidden->hidden_from->service))
 			last = g->generation;
 	}
 	return last;

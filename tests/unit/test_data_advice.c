@@ -132,6 +132,52 @@ static void a_carry_over_written_data_is_a_risk(void **state)
 	assert_has(plan("carry_data: true", DB("vb")), "replaces-data: to go on with those files");
 }
 
+static void a_carry_by_hand_names_the_image_that_wrote_the_files(void **state)
+{
+	sw_automsg Pb__VolumeCarryReply *reply = msg_new(&pb__volume_carry_reply__descriptor);
+
+	(void)state;
+	up(DB("pg15"));
+	up(DB_WITH("pg:17", "pg17"));
+	assert_int_equal(request(ctl_tx_for_volume_carry, &pb__volume_carry_request__descriptor,
+				 "name: pg15 dry_run: true", reply),
+			 0);
+	assert_int_equal(reply->n_warnings, 1);
+	assert_has(reply->warnings[0],
+		   "pg15 was written by pg:15, but shop_db has the image pg:17");
+}
+
+#define APP(image)                                                                     \
+	"services { name: shop_app replicas: 1 update { monitor_ms: 1 } task { " ON_N1 \
+	" container { image: \"" image "\" " VOLUME_AT("files", "/files") " } } } "
+
+static void no_rollback_is_offered_that_gives_other_data_an_older_program(void **state)
+{
+	(void)state;
+	up(DB("va") APP("app:1"));
+	up(DB("vb") APP("app:1"));
+	assert_has(stack_data(), RETURN "1\n");
+	up(DB("vb") APP("app:2"));
+	assert_has(stack_data(), "To return to the other, mount it again, and deploy");
+}
+
+#define DB_ON(node, volume)                                                                 \
+	"services { name: shop_db replicas: 1 update { monitor_ms: 1 } task { placement { " \
+	"constraints: \"" node "\" } container { image: pg " VOLUME_AT(volume, "/data")     \
+		VOLUME_AT(volume "_logs", "/logs") " } } } "
+
+static void a_carry_does_not_take_a_service_away_from_its_other_data(void **state)
+{
+	(void)state;
+	up(DB_ON("node.hostname==n1", "va"));
+	up(DB_ON("node.hostname==n2", "vb"));
+	up(DB_ON("node.hostname!=none", "vb"));
+	assert_has(
+		stack_data(),
+		"A copy is not possible now: shop_db also has vb_logs, which is on another node. "
+		"First run: swarmctl volume move vb_logs n1");
+}
+
 static void a_restore_ends_the_offer_to_carry(void **state)
 {
 	(void)state;
@@ -233,6 +279,9 @@ int main(void)
 		CURRENT(after_a_major_upgrade_no_choice_copies_the_old_files),
 		CURRENT(after_a_mistake_is_undone_a_copy_is_only_one_of_the_choices),
 		CURRENT(a_carry_over_written_data_is_a_risk),
+		CURRENT(a_carry_by_hand_names_the_image_that_wrote_the_files),
+		CURRENT(no_rollback_is_offered_that_gives_other_data_an_older_program),
+		CURRENT(a_carry_does_not_take_a_service_away_from_its_other_data),
 		CURRENT(a_restore_ends_the_offer_to_carry),
 		CURRENT(so_does_a_dismissal),
 		CURRENT(an_offer_that_stands_is_taken_once),

@@ -234,6 +234,7 @@ static void a_marked_helper_neither_covers_for_a_rename_nor_objects_to_its_undoi
 	up(HELPER SERVER("shop_db", "1"));
 	assert_has(plan(PG17, HELPER MISTAKEN), "hidden-data: service shop_db");
 	up(HELPER MISTAKEN);
+	assert_true(is_hidden("rows"));
 	assert_null(strstr(plan(PG17, HELPER SERVER("shop_db", "1")), "second-writer"));
 }
 

@@ -62,7 +62,7 @@ def parse_snapshot(entry: dict, paths: list[str]) -> Snapshot:
         if match := re.search(r"/\.mirrors/([^/]+)/_data/([^/]+)$", path):
             files[data_name(match[1])].add(match[2])
     saved = {data_name(value) for key, value in tags if key == "volume"}
-    members = {}
+    members = {name: Member("", name, frozenset(files[name])) for name in saved}  # unmounted data may have no item
     for key, series, _, _, place, *rest in (value.split(":") for key, value in tags if key == "item"):
         if data_name(key) in saved:
             members[data_name(key)] = Member(unquote(place), series, frozenset(files[data_name(key)]),

@@ -52,7 +52,9 @@ def list_right_choices(name: str, mount: Mount | None, pool: list[Snapshot]) -> 
     if mount and mount.has_own_schedule:
         return its_newest
     # Only a schedule of its own makes such a backup, and a project that is down has no file that says otherwise.
-    return {whole} | {s for s in its_newest if not s.is_whole and s.kind != "manual"}
+    had_own_schedule = any(name in s.members and not s.is_whole and s.kind != "manual" and s.rank > whole.rank
+                           for s in pool)
+    return {whole} | {s for s in its_newest if not s.is_whole and (s.kind != "manual" or had_own_schedule)}
 
 
 def judge_choice(restore: Restore, name: str, chosen: Snapshot | None) -> Iterator[Finding]:
