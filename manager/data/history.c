@@ -240,11 +240,13 @@ const Pb__DataChange *history_find_last_of_release(const struct store *s, const 
 	uint64_t id = id_of(stack->name, find_last_number(s, stack->name));
 	const Pb__DataChange *e =
 		(const Pb__DataChange *)store_get(s, PB__KIND__KIND_DATA_CHANGE, id);
-	const Pb__StackGeneration *g =
-		e != NULL ? (const Pb__StackGeneration *)store_get(
-				    s, PB__KIND__KIND_STACK_GENERATION, e->generation_id)
-			  : NULL;
+	struct store_iter it = {0};
 
-	return g != NULL && g->stack_id == stack->id && g->generation == stack->generation ? e
-											   : NULL;
+	if (e == NULL)
+		return NULL;
+	/* A deploy that carries data makes its generation and its entry at one time. */
+	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack->id, &it)) != NULL;)
+		if (g->generation == stack->generation)
+			return g->created_ms <= e->created_ms ? e : NULL;
+	return NULL;
 }
