@@ -37,6 +37,7 @@ static inline bool control_method_is_audited(unsigned callers)
  * - UnlockKeyGet and JoinTokenGet are listed here because they can also rotate the key or token.
  * - BackupDone records the time of a successful backup.
  * - ImageAddNames gives cluster-wide names to an image.
+ * - VolumeRemove of NAME@NODE_ID only takes a copy that nothing mounts out of its group.
  * - VolumeForget gives up on the copies of a volume that are on unavailable nodes.
  * - OperatorIssue issues a certificate that lets a person or a program use this API.
  */

@@ -6,6 +6,7 @@
 #include "cli/cmd/cmd.h"
 
 #include "base/clock.h"
+#include "base/id.h"
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -683,6 +684,42 @@ static int remove_volumes(struct cli *cli, struct removal removal, struct sw_err
 	return node_rc;
 }
 
+/*
+ * The managers refuse to delete a group's copy, so one that nothing mounts must leave its group first.
+ * `err` has that refusal, and keeps it if the copy is in use or the managers are too old.
+ */
+static int release_from_group(struct cli *cli, const char *name, uint64_t node_id,
+			      struct sw_error *err)
+{
+	sw_autofree char *ref = sw_asprintf("%s@%s", name, sw_id_format(node_id).text);
+	Pb__Ref request = PB__REF__INIT;
+	sw_automsg Pb__IdReply *reply = NULL;
+	struct sw_error why;
+
+	request.ref = ref;
+	int rc = cli_call_rpc(cli, METHOD_VolumeRemove, &request.base, &reply, &why);
+
+	if (rc == SW_ENOTFOUND || rc == SW_EINVAL)
+		return SW_EPRECOND;
+	if (rc != 0)
+		*err = why;
+	return rc;
+}
+
+/* The manager that is asked may be a follower, which learns of the release a moment later. */
+static int remove_released(struct cli *cli, const Pb__VolumesRequest *request, Pb__UsageReply **ret,
+			   struct sw_error *err)
+{
+	uint64_t deadline_ms = sw_mono_ms() + RELEASE_TIMEOUT_MS;
+	struct sw_backoff backoff = {.first_ms = 20, .max_ms = 1000};
+	int rc;
+
+	while ((rc = cli_call_rpc(cli, METHOD_Volumes, &request->base, ret, err)) == SW_EPRECOND &&
+	       sw_mono_ms() < deadline_ms)
+		client_backoff_sleep(&backoff);
+	return rc;
+}
+
 static int remove_from_one_node(struct cli *cli, size_t arg_index, void *node, struct sw_error *err)
 {
 	sw_autofree char *name = member_parse_name(cli->args[arg_index]);
@@ -694,7 +731,13 @@ static int remove_from_one_node(struct cli *cli, size_t arg_index, void *node, s
 	request.node_id = ((const Pb__Node *)node)->id;
 	request.remove_on_node = &name;
 	request.n_remove_on_node = 1;
-	if ((rc = cli_call_rpc(cli, METHOD_Volumes, &request.base, &r, err)) != 0)
+	rc = cli_call_rpc(cli, METHOD_Volumes, &request.base, &r, err);
+	bool is_in_group = rc == SW_EPRECOND;
+
+	if (is_in_group)
+		rc = release_from_group(cli, name, request.node_id, err)
+			     ?: remove_released(cli, &request, &r, err);
+	if (rc != 0)
 		return rc;
 	if (r->n_nodes == 1 && *r->nodes[0]->error != 0)
 		return sw_fail(err, SW_EUNAVAIL, "node %s %s", r->nodes[0]->node,
@@ -703,7 +746,7 @@ static int remove_from_one_node(struct cli *cli, size_t arg_index, void *node, s
 	if (r->n_nodes != 1 || (u != NULL && !u->removed && *u->error == 0))
 		return sw_fail(err, SW_EUNSUPP,
 			       "--node needs release 0.3 on the managers and that node");
-	if (u == NULL && cli_flag_is_on(cli, "force"))
+	if (u == NULL && (is_in_group || cli_flag_is_on(cli, "force")))
 		return 0;
 	if (u == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "%s has no volume %s", r->nodes[0]->node,

@@ -38,10 +38,14 @@ static int check_subject(const struct rights *r, const char *method, const Proto
 		return rights_require(r, spec != NULL ? spec->name : NULL, what, err);
 	}
 	for (char **ref = refs; kind != 0 && ref != NULL && *ref != NULL; ref++) {
-		sw_autofree char *data_name = member_parse_name(*ref); /* as in "shop:./uploads" */
+		const Pb__Node *node;
+		sw_autofree char *data_name =
+			ctl_parse_copy_ref(r->store, *ref, &node); /* as in "shop:./uploads" */
 		const struct store_object *object;
 
-		if (kind == PB__KIND__KIND_VOLUME && rights_cover_data(r, data_name))
+		if (kind == PB__KIND__KIND_VOLUME &&
+		    (node == NULL || sw_streq(method, "VolumeRemove")) &&
+		    rights_cover_data(r, data_name))
 			continue;
 		if (store_find_by_id_or_name(r->store, kind, *ref, &object, err) != 0 ||
 		    !rights_cover_object(r, kind, object))

@@ -9,6 +9,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
 #include "manager/data/newer_backups.h"
+#include "manager/volumes/leftovers.h"
 #include "manager/volumes/requests.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/local_data.h"
@@ -111,6 +112,28 @@ static bool mounts_volume(const Pb__Revision *r, const char *name)
 	return false;
 }
 
+static bool spec_reaches(const Pb__TaskSpec *task, const char *name)
+{
+	const Pb__ContainerSpec *c = task != NULL ? task->container : NULL;
+
+	for (size_t i = 0; c != NULL && i < c->n_mounts; i++)
+		if (*c->mounts[i]->source != 0 &&
+		    (c->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_VOLUME ||
+		     c->mounts[i]->project != NULL) &&
+		    member_is_used_through(name, c->mounts[i]->source))
+			return true;
+	return false;
+}
+
+static const char *explain_use(const Pb__Service *s, const char *volume)
+{
+	if (s != NULL && s->removing)
+		return ", which is being removed";
+	if (s == NULL || spec_reaches(s->spec->task, volume))
+		return "";
+	return ", in an earlier version. To delete the data all the same, add --node NODE";
+}
+
 int ctl_check_volume_unused(const struct control *c, const char *volume, struct sw_error *err)
 {
 	struct store_iter it = {0};
@@ -123,7 +146,7 @@ int ctl_check_volume_unused(const struct control *c, const char *volume, struct 
 		if (mounts_volume((const Pb__Revision *)object, volume))
 			return sw_fail(err, SW_EPRECOND, "volume %s is in use by service %s%s",
 				       volume, s != NULL ? s->spec->name : "?",
-				       s != NULL && s->removing ? ", which is being removed" : "");
+				       explain_use(s, volume));
 	}
 	return check_no_task_awaits(c, volume, err);
 }
@@ -276,13 +299,75 @@ static bool is_held(const struct store_tx *tx, const char *name)
 	return false;
 }
 
+/* A task of an earlier version counts until it has ended. */
+static const Pb__Service *find_mounter(const struct store *s, const char *name)
+{
+	struct store_iter services = {0};
+
+	for (const Pb__Service *service; (service = (const Pb__Service *)store_next(
+						  s, PB__KIND__KIND_SERVICE, &services)) != NULL;) {
+		struct store_iter tasks = {0};
+
+		if (spec_reaches(service->spec->task, name))
+			return service;
+		for (const Pb__Task *t;
+		     (t = store_next_service_task(s, service->id, &tasks)) != NULL;) {
+			const Pb__Revision *r = store_revision(s, t->revision_id);
+
+			if (!task_has_ended(t) && r != NULL && spec_reaches(r->task, name))
+				return service;
+		}
+	}
+	return NULL;
+}
+
+/* Takes data that nothing mounts out of its group, after which its node may be asked to delete it. */
+static int release_copy(struct control *c, struct store_tx *tx, const char *name,
+			const Pb__Node *node, struct sw_error *err)
+{
+	const Pb__VolumeCopy *copy = copies_find(tx, name, node->id);
+	sw_autofree char *shown = member_display_name(name);
+
+	if (copy == NULL || copy->group_id == 0 || find_mounter(c->env.store, name) != NULL ||
+	    copy_firmest_hold(tx, copy) != HOLD_NONE)
+		return sw_fail(err, SW_ENOTFOUND, "that node has no unused copy of %s", shown);
+	if (leftover_is_carry_source(c->env.store, copy))
+		return sw_fail(err, SW_EPRECOND,
+			       "%s is being carried: wait until the copy is complete", shown);
+	if (node->state != PB__NODE_STATE__NODE_READY)
+		return sw_fail(err, SW_EPRECOND,
+			       "the node that has %s is down: try again when it is back", shown);
+	uint64_t id = copy->id;
+	int rc = volumes_discard(tx, name, err);
+
+	if (rc == 0)
+		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, id);
+	return rc;
+}
+
+char *ctl_parse_copy_ref(const struct store *s, const char *ref, const Pb__Node **ret_node)
+{
+	const char *at = strrchr(ref, '@');
+	uint64_t id;
+
+	*ret_node = at != NULL && sw_id_parse(at + 1, &id) ? store_node(s, id) : NULL;
+	sw_autofree char *name =
+		sw_strndup(ref, *ret_node != NULL ? (size_t)(at - ref) : strlen(ref));
+
+	return member_parse_name(name);
+}
+
 int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const char *ref = ((const Pb__Ref *)m)->ref;
+	const Pb__Node *node;
+	sw_autofree char *parsed = ctl_parse_copy_ref(c->env.store, ref, &node);
+
+	if (node != NULL)
+		return release_copy(c, tx, parsed, node, err);
 	const struct store_object *object = NULL;
 	int rc = find_declared_volume(c->env.store, ref, &object, err);
-	sw_autofree char *parsed = member_parse_name(ref);
 	const char *name = rc == 0 ? store_object_name(PB__KIND__KIND_VOLUME, object) : parsed;
 	const Pb__Service *keeper = keeper_of(c, name);
 	sw_autofree char *tie_name =

@@ -3,7 +3,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/history.h"
+#include "manager/store/features.h"
 #include "manager/volumes/row.h"
+#include "proto/held_data.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
@@ -29,6 +31,19 @@ static bool has_mounter(const struct store *s, const Pb__Stack *stack, const cha
 	     (service = store_next_stack_service(s, stack->id, &it)) != NULL;)
 		if (spec_mounts(service->spec->task, name))
 			return true;
+	return false;
+}
+
+bool leftover_is_carry_source(const struct store *s, const Pb__VolumeCopy *c)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__VolumeGroup *g; (g = (const Pb__VolumeGroup *)store_next(
+						s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;)
+		for (size_t i = 0; g->primary_id == c->node_id && i < g->n_members; i++)
+			if (member_awaits_copy(g->members[i]) &&
+			    member_is_used_through(c->name, g->members[i]->copy_from))
+				return true;
 	return false;
 }
 
@@ -81,6 +96,21 @@ static void describe_kept(const struct store *s, const Pb__VolumeCopy *c, Pb__Le
 			    maker->number, *maker->actor != 0 ? ", " : "", maker->actor);
 }
 
+/* A task may write until it ends, and its record changes then. */
+static int64_t find_last_use_ms(const struct store *s, const Pb__VolumeCopy *c)
+{
+	int64_t last_ms = c->updated_ms;
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_node_task(s, c->node_id, &it)) != NULL;) {
+		const Pb__Revision *r = store_revision(s, t->revision_id);
+
+		if (r != NULL && t->updated_ms > last_ms && spec_mounts(r->task, c->name))
+			last_ms = t->updated_ms;
+	}
+	return last_ms;
+}
+
 /* Returns false if the project may well use the data again, as `compose run` or the next `up` would. */
 static bool describe_unmounted(const struct store *s, const Pb__VolumeCopy *c, bool is_deployed,
 			       Pb__Leftover *l)
@@ -97,16 +127,27 @@ static bool describe_unmounted(const struct store *s, const Pb__VolumeCopy *c, b
 		l->since_ms = last->left_ms;
 		return is_deployed;
 	}
+	/* Before that feature, a record does not say whether a removed user was a one-off. */
+	bool may_return = !is_deployed || c->last_user_is_one_off ||
+			  !store_has_feature(s, FEATURE_LASTING_GUARDS);
+
 	for (size_t i = 0; i < c->n_users; i++) {
 		const Pb__Service *user = store_service(s, c->users[i]->service_id);
 
-		if (user == NULL || user->one_off)
+		if (user != NULL ? user->one_off : may_return)
 			return false;
 	}
 	msg_set_str(&l->reason, "no service mounts it");
-	l->since_ms = c->updated_ms;
+	l->since_ms = find_last_use_ms(s, c);
 	/* Data that was restored for a project which is down has had no user yet. */
 	return is_deployed || c->last_used_ms != 0;
+}
+
+/* A group may still have a mirror of what its primary lacks. An inventory omits kept data. */
+bool leftover_is_deleted(const struct store *s, const Pb__VolumeCopy *c)
+{
+	return c->group_id == 0 && member_kept_suffix(c->name) == NULL &&
+	       held_data_is_missing(store_node(s, c->node_id), c->name);
 }
 
 Pb__Leftover *leftover_describe(const struct store *s, const Pb__VolumeCopy *c, const char *project,
@@ -116,7 +157,8 @@ Pb__Leftover *leftover_describe(const struct store *s, const Pb__VolumeCopy *c, 
 		(const Pb__Stack *)store_find_by_name(s, PB__KIND__KIND_STACK, project);
 	bool is_deployed = stack != NULL && !stack->removing;
 
-	if (is_mounted || (is_deployed && has_mounter(s, stack, c->name)))
+	if (is_mounted || leftover_is_carry_source(s, c) ||
+	    (is_deployed && has_mounter(s, stack, c->name)))
 		return NULL;
 	sw_automsg Pb__Leftover *l = msg_new(&pb__leftover__descriptor);
 

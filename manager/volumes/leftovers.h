@@ -6,3 +6,7 @@
 /** Returns NULL if the data is in use, or will be at the project's next deploy. The caller frees the result. */
 Pb__Leftover *leftover_describe(const struct store *s, const Pb__VolumeCopy *c, const char *project,
 				bool is_mounted);
+/** Whether a carry has yet to copy the data. */
+bool leftover_is_carry_source(const struct store *s, const Pb__VolumeCopy *c);
+/** Whether only the record is left, as after `volume rm --node`. */
+bool leftover_is_deleted(const struct store *s, const Pb__VolumeCopy *c);

@@ -178,6 +178,8 @@ void listing_add_stack(const struct store *s, const char *stack, int64_t now_ms,
 		Pb__DataItem *item = add_copy(s, c, reply);
 
 		item->leftover = leftover_describe(s, c, stack, /* is_mounted */ item->n_users > 0);
+		if (item->leftover != NULL && leftover_is_deleted(s, c))
+			msg_free(&reply->items[--reply->n_items]->base);
 	}
 	store_tx_free(unchanged);
 }

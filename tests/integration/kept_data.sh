@@ -78,6 +78,37 @@ check "it has written" within 30 test -s "$volumes/s_log/_data/log"
 check "the second replaces it" deploy_writer new
 check "they took turns" within 30 output_is "start stop start" xargs -a "$volumes/s_log/_data/log"
 
+echo "== leftovers"
+deploy_keeper() { # SERVICE VOLUME OPTION...
+	cat >"$work_dir/left.yml" <<-YML
+		services:
+		  $1:
+		    image: busybox
+		    init: true
+		    command: sh -c 'echo row >>/v/rows; exec sleep 9999'
+		    volumes: ["$2:/v"]
+		    deploy: { update_config: { monitor: 0s } }
+		volumes: { $2: {} }
+	YML
+	ctl n1 stack deploy --prune -c "$work_dir/left.yml" "${@:3}" left
+}
+delete_as_printed() { # VOLUME
+	local words
+	read -ra words < <(ctl n1 stack data left 2>&1 | grep -oE "volume rm $1( .*|$)") && ctl n1 "${words[@]}"
+}
+check "a service writes" deploy_keeper db va
+check "its data is carried" deploy_keeper db vb --carry left_va
+check "the copy in use is not deleted" fails_with "that tasks use" ctl n1 volume rm left_vb --node n1
+check "it is carried again" deploy_keeper db vc --carry left_vb
+for volume in left_va left_vb; do
+	check "the printed command deletes $volume" delete_as_printed "$volume"
+	check "its files are gone" test ! -e "$volumes/$volume"
+	check "it is no longer listed" within 10 output_lacks "$volume" ctl n1 stack data left
+done
+check "service and volume are renamed" deploy_keeper store vd --carry left_vc
+check "the old volume is listed, and deleted" within 20 delete_as_printed left_vc
+check "the data in use is whole" within 10 output_is "row row row row" xargs -a "$volumes/left_vd/_data/rows"
+
 echo "== a stale pid file"
 check "a server starts" create web --restart-delay 100ms db \
 	sh -c 'mkdir /pid || exit 1; echo up | tee -a /data/runs; exec sleep 9999'

@@ -1,6 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests the history of a project's data, and what Swarm advises once there are two sets of data. */
+#include "base/id.h"
 #include "manager/data/history.h"
 #include "manager/volumes/listing.h"
 #include "manager/volumes/requests.h"
@@ -209,6 +210,30 @@ static void an_offer_that_stands_is_taken_once(void **state)
 	assert_has(deploy_stack("carry_data: true", "shop", DB("vb")), "nothing is copied");
 }
 
+/* ---- leftovers ---- */
+
+static int release(const char *name)
+{
+	sw_autofree char *text = sw_asprintf("ref: \"%s@%s\"", name, sw_id_format(1).text);
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+
+	return request(ctl_tx_for_volume_remove, &pb__ref__descriptor, text, reply);
+}
+
+static void only_unmounted_data_leaves_its_group(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	deploy_stack("carry_data: true", "shop", DB("vb"));
+	assert_int_equal(release("vb"), SW_ENOTFOUND);
+	up(DB("va"));
+	assert_int_equal(release("va"), SW_ENOTFOUND);
+	assert_int_equal(ctl_check_copy_unused(&w->control, "vb", 1, &w->err), SW_EPRECOND);
+	assert_int_equal(release("vb"), 0);
+	assert_int_equal(ctl_check_copy_unused(&w->control, "vb", 1, &w->err), 0);
+	assert_lacks(stack_data(), "volume rm");
+}
+
 /* ---- the history ---- */
 
 static void kept_data_is_listed_with_the_change_that_made_it(void **state)
@@ -285,6 +310,7 @@ int main(void)
 		CURRENT(a_restore_ends_the_offer_to_carry),
 		CURRENT(so_does_a_dismissal),
 		CURRENT(an_offer_that_stands_is_taken_once),
+		CURRENT(only_unmounted_data_leaves_its_group),
 		CURRENT(kept_data_is_listed_with_the_change_that_made_it),
 		CURRENT(a_change_keeps_the_generation_that_ran_before_it),
 		CURRENT(the_history_is_bounded_and_outlives_its_stack_for_a_while),
