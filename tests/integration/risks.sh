@@ -187,7 +187,7 @@ write_project db "$(server 16 blank)"
 check "version 16 gets a new volume" up --yes
 check "it has new rows" inside db_db 'echo new >/pg/file'
 check "both nodes take tasks" ctl n1 node update --availability active n2
-check "the carry fails" remember not laptop volume carry --yes db_rows
+check "the carry fails" remember exits_with 5 laptop volume carry --yes db_rows
 check "it advises no rollback" not grep rollback "$work_dir/said"
 adopt_command='swarmctl volume adopt db_blank n1 --from [^ ]+ --alone'
 check "it prints the way back" was_told "$adopt_command"

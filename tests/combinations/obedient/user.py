@@ -79,7 +79,7 @@ class User:
             if is_advised and place not in refused:
                 observer.report([Finding(2, f"after a next step, {reason}")])
         # Without a terminal, --yes is how the user confirms a choice.
-        if role == "choice" and outcome.status != 0 and "add --yes" in outcome.text and "--yes" not in args:
+        if role == "choice" and outcome.status != 0 and re.search("add --yes|--yes skips", outcome.text) and "--yes" not in args:
             return self.run(*words, "--yes", role=role, at=at)
         if role != "own" and outcome.status != 0:
             observer.report([Finding(3, f"swarmctl {shlex.join(args)} exited with {outcome.status}")])
