@@ -188,7 +188,7 @@ check "version 16 gets a new volume" up --yes
 check "it has new rows" inside db_db 'echo new >/pg/file'
 check "both nodes take tasks" ctl n1 node update --availability active n2
 check "the carry fails" remember exits_with 5 laptop volume carry --yes db_rows
-check "it advises no rollback" not grep rollback "$work_dir/said"
+check "it advises no rollback" output_is "" sed -n /rollback/p "$work_dir/said"
 adopt_command='swarmctl volume adopt db_blank n1 --from [^ ]+ --alone'
 check "it prints the way back" was_told "$adopt_command"
 check "so does the status" output_matches "$adopt_command" not laptop status
