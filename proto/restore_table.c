@@ -480,7 +480,7 @@ int restore_table_make(const Pb__StackBackupsReply *list, const struct backup_wi
 	add_present_data(ret, list->unsaved, list->n_unsaved);
 	if ((rc = pick_main(&c, err)) != 0)
 		return rc;
-	SW_ASSERT(ret->main != NULL);
+	SW_ASSERT(ret->main != NULL && (ret->rows != NULL || ret->n_rows == 0));
 	c.until_ms = wish->snapshot != NULL ? ret->main->time_ms + SIBLING_RUN_MS : wish->until_ms;
 	c.before_down = find_backup_before_down(&c);
 	list_rows(&c);

@@ -39,9 +39,9 @@ struct question_row {
 	enum audience audience;
 	enum outcome unasked;    /* if that audience is not there */
 	enum outcome unanswered; /* if it stays silent */
-	const char
-		*deed; /* if silence goes on: what the command has then done, for its last line */
 	bool ignores_yes;
+	/* If silence goes on: what the command has then done, for its last line. */
+	const char *deed;
 };
 
 extern const struct question_row question_rows[N_QUESTIONS];

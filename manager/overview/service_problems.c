@@ -121,6 +121,8 @@ static bool deploy_has_changed_data(const struct store *store, const Pb__Service
 {
 	struct store_iter it = {0};
 
+	if (failed->update == NULL)
+		return false;
 	for (const Pb__Service *s;
 	     (s = store_next_stack_service(store, failed->stack_id, &it)) != NULL;) {
 		bool is_of_same_deploy =
@@ -200,7 +202,8 @@ static bool is_failure_of_program(const struct finding *f)
 /* The update that a carry begins only restarts the tasks, so there is nothing to roll back. */
 static bool is_only_restart(const Pb__Service *s)
 {
-	if (s->prev_spec == NULL || s->prev_spec->task == NULL || s->update->is_of_stack)
+	if (s->prev_spec == NULL || s->prev_spec->task == NULL || s->update == NULL ||
+	    s->update->is_of_stack)
 		return false;
 	sw_automsg Pb__ServiceSpec *before = msg_clone_of(Pb__ServiceSpec, s->prev_spec);
 
@@ -214,7 +217,7 @@ static void advise_after_data_change(const struct survey *sv, Pb__Problem *probl
 	const Pb__Service *s = c->service;
 	bool has_failed_to_restart = is_paused_update(f) && is_only_restart(s);
 
-	if (!has_failed_to_restart && !is_failure_of_program(f))
+	if (!is_paused_update(f) && !is_failure_of_program(f))
 		return;
 	const Pb__DataChange *change = find_recent_change(sv, s);
 

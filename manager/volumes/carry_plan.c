@@ -535,6 +535,7 @@ static int check_other_data(const struct store_tx *tx, const struct carry *c, st
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, c->service_id);
 	sw_auto(ties) struct ties ties = ties_of_slot(s, c->slot);
 
+	SW_ASSERT(c->from != NULL && c->to != NULL);
 	for (size_t i = 0; i < ties.n; i++) {
 		const struct tie *tie = &ties.items[i];
 		const Pb__VolumeCopy *other = copies_find_for_slot(tx, tie->name, s->id, c->slot);

@@ -60,7 +60,7 @@ void retentions_add_for_run(const struct store_tx *tx, const Pb__VolumeGroup *g,
 	ordered_map_set(&known, ordered_map_id_key(g->id), b);
 	for (size_t i = 0; b->joint != NULL && i < b->joint->n_group_ids; i++)
 		ordered_map_set(&known, ordered_map_id_key(b->joint->group_ids[i]), b);
-	for (size_t i = 0; i < sw_strv_len(names); i++) {
+	for (size_t i = 0; names != NULL && names[i] != NULL; i++) {
 		const Pb__VolumeGroup *other = copies_find_group(tx, names[i]);
 
 		if (other == NULL || ordered_map_has(&known, ordered_map_id_key(other->id)))
