@@ -176,12 +176,13 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 	(void)state;
 	cli_append_man_page(&b);
 	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n.TP\n0\nSuccess"));
-	assert_true(sw_ends_with(b.data, ".TP\n3\nThe command timed out\n"
-					 ".TP\n4\nNo manager or agent could be reached\n"
-					 ".TP\n5\nAn update failed and was paused\n"
-					 ".TP\n6\nAn update failed and was rolled back\n"
-					 ".TP\n7\nA deploy was refused because of its risks\n"
-					 ".TP\n130\nThe command was interrupted\n"));
+	assert_true(sw_ends_with(
+		b.data, ".TP\n3\nThe command timed out\n"
+			".TP\n4\nNo manager or agent could be reached\n"
+			".TP\n5\nAn update failed and was paused\n"
+			".TP\n6\nAn update failed and was rolled back\n"
+			".TP\n7\nA deploy's risks were refused, or a question stopped unanswered\n"
+			".TP\n130\nThe command was interrupted\n"));
 }
 
 static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
@@ -190,14 +191,15 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 
 	(void)state;
 	cli_append_help(NULL, &b);
-	assert_true(sw_ends_with(b.data, "  3    The command timed out\n"
-					 "  4    No manager or agent could be reached\n"
-					 "  5    An update failed and was paused\n"
-					 "  6    An update failed and was rolled back\n"
-					 "  7    A deploy was refused because of its risks\n"
-					 "  130  The command was interrupted\n\n"
-					 "Run 'swarmctl COMMAND --help' for more information on a "
-					 "command.\n"));
+	assert_true(sw_ends_with(
+		b.data, "  3    The command timed out\n"
+			"  4    No manager or agent could be reached\n"
+			"  5    An update failed and was paused\n"
+			"  6    An update failed and was rolled back\n"
+			"  7    A deploy's risks were refused, or a question stopped unanswered\n"
+			"  130  The command was interrupted\n\n"
+			"Run 'swarmctl COMMAND --help' for more information on a "
+			"command.\n"));
 }
 
 static void only_the_table_format_aligns_columns(void **state)
