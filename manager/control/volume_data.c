@@ -125,11 +125,36 @@ static bool spec_reaches(const Pb__TaskSpec *task, const char *name)
 	return false;
 }
 
-static const char *explain_use(const Pb__Service *s, const char *volume)
+/* A task of an earlier version counts until it has ended. */
+static const Pb__Service *find_mounter(const struct store *s, const char *name)
+{
+	struct store_iter services = {0};
+
+	for (const Pb__Service *service; (service = (const Pb__Service *)store_next(
+						  s, PB__KIND__KIND_SERVICE, &services)) != NULL;) {
+		struct store_iter tasks = {0};
+
+		if (spec_reaches(service->spec->task, name))
+			return service;
+		for (const Pb__Task *t;
+		     (t = store_next_service_task(s, service->id, &tasks)) != NULL;) {
+			const Pb__Revision *r = store_revision(s, t->revision_id);
+
+			if (!task_has_ended(t) && r != NULL && spec_reaches(r->task, name))
+				return service;
+		}
+	}
+	return NULL;
+}
+
+static const char *explain_use(const struct store *store, const Pb__Service *s, const char *volume)
 {
 	if (s != NULL && s->removing)
 		return ", which is being removed";
-	if (s == NULL || spec_reaches(s->spec->task, volume))
+	const Pb__Revision *present = s != NULL ? store_revision(store, s->revision_id) : NULL;
+
+	if (present == NULL || mounts_volume(present, volume) ||
+	    find_mounter(store, volume) != NULL)
 		return "";
 	return ", in an earlier version. To delete the data all the same, add --node NODE";
 }
@@ -146,7 +171,7 @@ int ctl_check_volume_unused(const struct control *c, const char *volume, struct 
 		if (mounts_volume((const Pb__Revision *)object, volume))
 			return sw_fail(err, SW_EPRECOND, "volume %s is in use by service %s%s",
 				       volume, s != NULL ? s->spec->name : "?",
-				       explain_use(s, volume));
+				       explain_use(c->env.store, s, volume));
 	}
 	return check_no_task_awaits(c, volume, err);
 }
@@ -297,28 +322,6 @@ static bool is_held(const struct store_tx *tx, const char *name)
 				return true;
 		}
 	return false;
-}
-
-/* A task of an earlier version counts until it has ended. */
-static const Pb__Service *find_mounter(const struct store *s, const char *name)
-{
-	struct store_iter services = {0};
-
-	for (const Pb__Service *service; (service = (const Pb__Service *)store_next(
-						  s, PB__KIND__KIND_SERVICE, &services)) != NULL;) {
-		struct store_iter tasks = {0};
-
-		if (spec_reaches(service->spec->task, name))
-			return service;
-		for (const Pb__Task *t;
-		     (t = store_next_service_task(s, service->id, &tasks)) != NULL;) {
-			const Pb__Revision *r = store_revision(s, t->revision_id);
-
-			if (!task_has_ended(t) && r != NULL && spec_reaches(r->task, name))
-				return service;
-		}
-	}
-	return NULL;
 }
 
 /* Takes data that nothing mounts out of its group, after which its node may be asked to delete it. */
