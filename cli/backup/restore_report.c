@@ -10,6 +10,7 @@
 
 /* ---- the table ---- */
 
+/* The minute and the short ID are enough to find the backup in `stack backups`. */
 static json_t *describe_backup(const Pb__BackupSnapshot *s)
 {
 	if (s == NULL)
@@ -21,6 +22,7 @@ static json_t *describe_choice(const struct restore_row *row)
 {
 	if (row->action == ROW_STAYS)
 		return json_string("stays as it is");
+	/* A name with a leading slash is a project's folder, which gets the sent files again. */
 	if (row->action != ROW_RESTORED && *row->data.name == '/')
 		return json_string("as the project sends it");
 	if (row->action != ROW_RESTORED)
@@ -30,6 +32,7 @@ static json_t *describe_choice(const struct restore_row *row)
 	return is_newest ? json_string("the same") : describe_backup(row->chosen);
 }
 
+/* Backups from before release 0.6 do not record the image. */
 static json_t *describe_writer(const struct restore_row *row)
 {
 	if (row->action != ROW_RESTORED)
@@ -56,12 +59,14 @@ void restore_report_print(const struct reporter *out, struct restore_table *cons
 	sw_autojson json_t *rows = json_array();
 	struct sw_error err;
 
+	/* A claimed row is shown once, for the project that restores it. */
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < tables[i]->n_rows; k++)
 			if (tables[i]->rows[k].action != ROW_CLAIMED)
 				json_array_append_new(rows, make_row(&tables[i]->rows[k]));
 	if (json_array_size(rows) == 0)
 		return;
+	/* The table only informs, so a failure to show it does not stop the restore. */
 	if (table_render_whole(rows, format, terminal_width_of(out->out), &text, &err) != 0)
 		reporter_warn(out, "can't show which backups were chosen: %s", err.msg);
 	fputs(sw_buf_str(&text), out->out);
@@ -113,6 +118,7 @@ char *restore_report_no_backup(const struct restore_row *row)
 	return sw_asprintf("there is no backup of %s from that time", name);
 }
 
+/* Swarm never writes over a host's own folder, so the user must hear that it is not restored. */
 void restore_report_own_paths(const struct reporter *out, const Pb__VolumeStatusReply *status)
 {
 	const Pb__GroupOperation *op = group_operation(status->group);
