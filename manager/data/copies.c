@@ -386,6 +386,16 @@ Pb__VolumeCopy *copies_record_unused(struct store_tx *tx, const char *name, uint
 
 /* ---- copies that belong to a VolumeGroup ---- */
 
+bool copies_any_is_written(const struct store_tx *tx, const char *name)
+{
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
+		if (!c->unchanged)
+			return true;
+	return false;
+}
+
 const Pb__VolumeGroup *copies_find_group(const struct store_tx *tx, const char *name)
 {
 	struct copy_iter it = {0};

@@ -52,6 +52,8 @@ const Pb__VolumeCopy *copies_find(const struct store_tx *tx, const char *name, u
 /** Records a copy that no task has used, and returns it for editing. */
 Pb__VolumeCopy *copies_record_unused(struct store_tx *tx, const char *name, uint64_t node_id);
 
+/** Whether a task has written to the data on some node, as far as the records know. */
+bool copies_any_is_written(const struct store_tx *tx, const char *name);
 /** Returns the group that governs the tie `name`, or NULL. */
 const Pb__VolumeGroup *copies_find_group(const struct store_tx *tx, const char *name);
 /** Gives the copies of one group to another, or to the same one, and puts them on the node. */

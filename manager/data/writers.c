@@ -18,16 +18,6 @@ static const char *name_if_scaled(const Pb__Service *s)
 	return sw_is_empty(name) ? NULL : name;
 }
 
-static bool has_been_written(const struct store_tx *tx, const char *name)
-{
-	struct copy_iter it = {0};
-
-	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
-		if (!c->unchanged)
-			return true;
-	return false;
-}
-
 /* A project's code and settings are often mounted without ":ro". They are data once a task has written there. */
 static bool writes_data(const struct store_tx *tx, const Pb__Service *s, const struct tie *tie)
 {
@@ -36,7 +26,7 @@ static bool writes_data(const struct store_tx *tx, const Pb__Service *s, const s
 	const Pb__Mount *m = s->spec->task->container->mounts[tie->mount_index];
 	bool is_sent = m->project != NULL && *m->project->tree != 0;
 
-	return !m->read_only && (!is_sent || has_been_written(tx, tie->name));
+	return !m->read_only && (!is_sent || copies_any_is_written(tx, tie->name));
 }
 
 /* Whether `old` already had as many writers of the data, as a release before 0.5 allowed. */

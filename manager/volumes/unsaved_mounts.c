@@ -43,16 +43,6 @@ static Pb__BackupItem *add_item(const struct search *x, const char *name)
 	return item;
 }
 
-static bool has_written_copy(const struct store_tx *tx, const char *name)
-{
-	struct copy_iter it = {0};
-
-	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
-		if (!c->unchanged)
-			return true;
-	return false;
-}
-
 /* Returns MOUNT_SAVED for a mount that is not worth a record. */
 static Pb__MountState find_state(const struct store_tx *tx, const Pb__Service *s,
 				 const struct tie *tie)
@@ -64,7 +54,7 @@ static Pb__MountState find_state(const struct store_tx *tx, const Pb__Service *s
 
 	if (tie->hold == HOLD_NONE)
 		return PB__MOUNT_STATE__MOUNT_SAVED;
-	if (has_written_copy(tx, tie->name))
+	if (copies_any_is_written(tx, tie->name))
 		return PB__MOUNT_STATE__MOUNT_LEFT_OUT;
 	if (!is_swarms_own || m == NULL)
 		return PB__MOUNT_STATE__MOUNT_SAVED;
