@@ -56,6 +56,7 @@ enum format_feature {
 	FEATURE_WRITABLE_SUBMOUNTS = FORMAT_VERSION(0, 5),
 
 	FEATURE_DATA_HISTORY = FORMAT_VERSION(0, 6),  /* DataChange; offers are in `hidden_from` */
+	FEATURE_GRACE_KILLS = FORMAT_VERSION(0, 6),   /* a stop that ended in a kill is recorded */
 	FEATURE_MOUNT_RECORDS = FORMAT_VERSION(0, 6), /* a backup lists what it does not hold */
 	FEATURE_OBSERVED_BACKUPS = FORMAT_VERSION(0, 6), /* runs' results; refusals to delete */
 	FEATURE_OWN_RETENTION = FORMAT_VERSION(0, 6),    /* each volume's policy; extra backups */
