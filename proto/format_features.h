@@ -60,6 +60,7 @@ enum format_feature {
 	FEATURE_MOUNT_RECORDS = FORMAT_VERSION(0, 6), /* a backup lists what it does not hold */
 	FEATURE_OBSERVED_BACKUPS = FORMAT_VERSION(0, 6), /* runs' results; refusals to delete */
 	FEATURE_OWN_RETENTION = FORMAT_VERSION(0, 6),    /* each volume's policy; extra backups */
+	FEATURE_PLACE_USERS = FORMAT_VERSION(0, 6),   /* a former place names its service's user */
 	FEATURE_STORED_GUARDS = FORMAT_VERSION(0, 6), /* a generation has its files and refusal */
 	FEATURE_UNANSWERED_STOP = FORMAT_VERSION(0, 6),
 	FEATURE_LASTING_GUARDS = FORMAT_VERSION(0, 6), /* outlast `run` and partial deploys */
