@@ -61,6 +61,10 @@ void image_pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 /** Loads images from an archive. */
 void image_load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
+/* prefetch.c */
+/** Handles a ResolveRequest that has `fetches`. */
+void prefetch_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+
 /* resolve.c */
 /** Asks the registry which digest an image's tag currently points to. */
 void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

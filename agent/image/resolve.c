@@ -5,6 +5,7 @@
  */
 #include "agent/image/images.h"
 #include "base/mem.h"
+#include "base/outside.h"
 #include "base/str.h"
 #include "proto/local.pb-c.h"
 #include "proto/peer.pb-c.h"
@@ -66,6 +67,14 @@ static void resolve_platforms(struct resolution *r, const struct img_ref *ref)
 	img_registry_free(registry);
 }
 
+/* A registry that is out of reach counts too, unless that is an outage: a task would give up as well. */
+static bool is_refusal(const struct sw_error *err)
+{
+	if (err->code == SW_EUNAVAIL)
+		return !sw_error_is_outage(err);
+	return err->code == SW_ENOTFOUND || err->code == SW_EDENIED || err->code == SW_EAUTH;
+}
+
 static int send_resolution(struct resolution *r, struct sw_error *err)
 {
 	Pb__ResolveReply reply = PB__RESOLVE_REPLY__INIT;
@@ -74,6 +83,9 @@ static int send_resolution(struct resolution *r, struct sw_error *err)
 	reply.platforms = r->platforms;
 	reply.n_platforms = sw_strv_len(r->platforms);
 	reply.platforms_error = r->platforms_error.msg;
+	/* For a name with a digest, this is the only question that the registry is asked. */
+	if (is_refusal(&r->platforms_error))
+		reply.refusal = r->platforms_error.msg;
 	return rpc_blocking_send(&r->query.thread.call, &reply.base, err);
 }
 
@@ -94,6 +106,8 @@ static int resolve_image(struct rpc_thread *thread, struct sw_error *err)
 		img_registry_await_restart(registry); /* the answer decides what is deployed */
 		rc = img_registry_resolve_tag(registry, ref.tag, &r->digest, err);
 		img_registry_free(registry);
+		if (rc == SW_EUNAVAIL && is_refusal(err)) /* a call carries only the code */
+			rc = err->code = SW_ENOTFOUND;
 	}
 	if (rc == 0)
 		resolve_platforms(r, &ref);
@@ -193,8 +207,13 @@ void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ResolveRequest *request = (const Pb__ResolveRequest *)m;
 	const struct images_env *env = arg;
-	struct resolution *r = sw_new(struct resolution);
 	int (*work)(struct rpc_thread *, struct sw_error *) = resolve_image;
+
+	if (request->fetches) {
+		prefetch_on_call(s, m, arg);
+		return;
+	}
+	struct resolution *r = sw_new(struct resolution);
 
 	if (request->wants_ports)
 		work = *request->image_id != 0 ? find_stored_ports : fetch_ports;

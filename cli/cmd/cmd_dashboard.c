@@ -12,6 +12,8 @@
 
 #include <stdio.h>
 
+enum { OBSTACLE_TIMEOUT_MS = 10000 };
+
 static struct rpc_channel *open_manager_channel(void *arg, size_t attempt, char **ret_name)
 {
 	return client_new_channel(((struct cli *)arg)->client, attempt, ret_name);
@@ -24,6 +26,9 @@ static Pb__RiskTerms *find_risk_terms(const struct deploy *d, ProtobufCMessage *
 	sw_automsg Pb__StackApplyReply *plan = NULL;
 	struct sw_error ignored;
 
+	/* The page can't have nodes fetch images, and must not be kept waiting for long. */
+	review.clearing.timeout_ms = OBSTACLE_TIMEOUT_MS;
+	(void)!review_clear_obstacles(&review, &ignored);
 	(void)!review_plan(&review, &plan, &ignored);
 	review.terms->holds =
 		false; /* a sender must ask for that, since it must then read the reply */
@@ -78,7 +83,7 @@ static int prepare_rollback(void *arg, Pb__StackRollbackRequest *request, struct
 {
 	static const struct deploy_intent intent;
 	Pb__StackRollbackRequest trial = *request;
-	struct reporter silent = {0}; /* a plan without copies has nothing to say */
+	struct reporter silent = {.out = stdout, .err = stderr, .is_quiet = true};
 	sw_auto(deploy) struct deploy d = {&intent, &silent};
 
 	if (open_own_client(arg, &d.client, err) != 0)

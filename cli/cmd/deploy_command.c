@@ -50,6 +50,8 @@ void deploy_command_init(struct deploy_command *c, struct cli *cli, struct compo
 	intent->refuses_risks = cli_shared_flag(cli, "refuse-risks");
 	intent->prunes_files = cli_shared_flag(cli, "prune-files");
 	intent->resets = c->resets;
+	/* No command runs with an invalid one. */
+	(void)!cli_parse_timeout(cli, &intent->timeout_ms, &(struct sw_error){0});
 }
 
 int deploy_read_build_style(const struct cli *cli, struct build_style *ret, struct sw_error *err)

@@ -16,9 +16,19 @@ void deploy_fini(struct deploy *d)
 	build_outcome_fini(&d->builds);
 	free(d->commit);
 	sw_strv_free(d->selected_services);
+	sw_strmap_fini(&d->refused_images, free);
 	msg_cleanup(&d->agreed);
 	msg_cleanup(&d->reply);
 	msg_cleanup(&d->one_off);
+}
+
+/* A rollback has no files, so only the leader knows its rules. */
+static void ask_for_obstacles(const struct deploy *d, Pb__RiskTerms *terms)
+{
+	terms->checks_starts = d->project == NULL || deploy_checks_starts(d);
+	for (size_t i = 0; terms->checks_starts && i < d->refused_images.n_entries; i++)
+		msg_kv_set(&terms->refused_images, &terms->n_refused_images,
+			   d->refused_images.entries[i].key, d->refused_images.entries[i].value);
 }
 
 struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *request)
@@ -40,6 +50,7 @@ struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *requ
 		terms->one_off = msg_clone_of(Pb__ServiceSpec, d->one_off);
 	if (former != NULL)
 		msg_add_str(&terms->former_stacks, &terms->n_former_stacks, former);
+	ask_for_obstacles(d, terms);
 	return (struct review){
 		.client = d->client,
 		.out = d->out,
@@ -48,6 +59,7 @@ struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *requ
 		.is_read_only = facts->project != NULL && project_caller_is_viewer(facts->project),
 		.leader_is_known = format_has(facts->format, FEATURE_RISK_TERMS),
 		.terms = terms,
+		.clearing = {d->client, d->out, d->intent->timeout_ms},
 	};
 }
 

@@ -29,7 +29,8 @@ struct deploy {
 	uint64_t read_ms; /* when the latest facts were read, on the monotonic clock */
 	struct sending *files;
 	struct build_outcome builds;
-	bool has_unresolved_image; /* a registry has not said what one of the tags names */
+	bool has_unresolved_image;       /* a registry has not said what one of the tags names */
+	struct sw_strmap refused_images; /* as in struct resolver */
 	char *commit;
 	char **selected_services; /* the full names of those that the files have given to the request */
 	Pb__RiskTerms

@@ -44,11 +44,13 @@ static void trial_init(struct trial *t, const struct deploy *d)
 	t->deploy.project = &t->project;
 	t->deploy.out = &t->muted;
 	t->deploy.builds = (struct build_outcome){0};
+	t->deploy.refused_images = (struct sw_strmap){0};
 }
 
 static void trial_fini(struct trial *t)
 {
 	build_outcome_fini(&t->deploy.builds);
+	sw_strmap_fini(&t->deploy.refused_images, free);
 	msg_cleanup(&t->project.spec);
 	(void)fclose(t->muted.out);
 	free(t->said);

@@ -42,6 +42,7 @@ struct deploy_intent {
 	bool no_start;
 	bool refuses_risks; /* without a question, whatever the files say */
 
+	uint64_t timeout_ms; /* for the wait until the services could start; 0 for the default */
 	bool is_dry_run;
 	bool will_wait; /* so the routes that answer before the deploy are needed */
 };

@@ -16,6 +16,8 @@ static inline const struct deploy_rules *deploy_rules(const struct deploy *d)
 enum build_policy deploy_build_policy(const struct deploy *d);
 /** Whether this is a dry run that only asks the builders what they would build. */
 bool deploy_only_forecasts_builds(const struct deploy *d);
+/** Whether the leader is going to hold the deploy until its services could start. */
+bool deploy_checks_starts(const struct deploy *d);
 struct project_terms deploy_project_terms(const struct deploy *d);
 /** In a dry run, this only forecasts the builds. */
 int deploy_build_images(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;

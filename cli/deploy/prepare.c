@@ -8,6 +8,7 @@
 #include "cli/image/registry_share.h"
 #include "cli/image/route_ports.h"
 #include "proto/container.h"
+#include "proto/format_features.h"
 
 enum build_policy deploy_build_policy(const struct deploy *d)
 {
@@ -19,6 +20,11 @@ enum build_policy deploy_build_policy(const struct deploy *d)
 bool deploy_only_forecasts_builds(const struct deploy *d)
 {
 	return d->intent->is_dry_run && !d->intent->builds_in_dry_run;
+}
+
+bool deploy_checks_starts(const struct deploy *d)
+{
+	return deploy_rules(d)->checks_starts && format_has(d->facts.format, FEATURE_START_CHECKS);
 }
 
 struct project_terms deploy_project_terms(const struct deploy *d)
@@ -100,6 +106,7 @@ int deploy_pin_images(struct deploy *d, struct sw_error *err)
 	struct resolver resolver = {d->client, d->out, deploy_latest_facts(d), intent->sends_logins,
 				    d->builds.unbuilt_images};
 	resolver.has_failed_lookup = &d->has_unresolved_image;
+	resolver.refusals = deploy_checks_starts(d) ? &d->refused_images : NULL;
 	const Pb__StackSpec *spec = d->project->spec;
 
 	if (pull_policy_resolve(&resolver, d->project, intent->pull, intent->is_dry_run, err) != 0)

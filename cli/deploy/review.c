@@ -17,6 +17,7 @@ enum { FACT_ROUNDS_MAX = 4, DECISIONS_MAX = 8 };
 void review_fini(struct review *r)
 {
 	msg_cleanup(&r->terms);
+	clearing_fini(&r->clearing);
 }
 
 enum risk_policy review_choose_policy(const struct reporter *out, bool option_refuses,
@@ -78,6 +79,28 @@ static bool is_held(const Pb__StackApplyReply *reply)
 	return reply->risk_report != NULL && reply->risk_report->is_held;
 }
 
+static bool has_obstacles(const struct review *r, const Pb__StackApplyReply *reply)
+{
+	return !r->only_plans && reply->risk_report != NULL && reply->risk_report->n_obstacles > 0;
+}
+
+/* Only dry runs are made meanwhile, so the caller's next call is the one that counts. */
+static int outlast_obstacles(struct review *r, Pb__StackApplyReply **reply, struct sw_error *err)
+{
+	bool is_clear = false;
+
+	while (has_obstacles(r, *reply)) {
+		if (clearing_advance(&r->clearing, (*reply)->risk_report, r->terms, &is_clear,
+				     err) != 0)
+			return err->code;
+		if (is_clear)
+			return 0;
+		if (call_leader(r, /* is_dry_run */ true, reply, err) != 0)
+			return err->code;
+	}
+	return 0;
+}
+
 /* Calls until the leader has applied the deploy, has all the facts, or has had its share of rounds. */
 static int call_with_facts(struct review *r, bool is_dry_run, Pb__StackApplyReply **reply,
 			   struct sw_error *err)
@@ -88,6 +111,11 @@ static int call_with_facts(struct review *r, bool is_dry_run, Pb__StackApplyRepl
 			return err->code;
 		bool is_open = is_dry_run || is_held(*reply);
 
+		if (is_open && has_obstacles(r, *reply)) {
+			if (outlast_obstacles(r, reply, err) != 0)
+				return err->code;
+			continue;
+		}
 		if (!is_open || !has_wishes((*reply)->risk_report) ||
 		    r->n_fact_rounds == FACT_ROUNDS_MAX)
 			return 0;
@@ -354,7 +382,15 @@ static int make_dry_run(struct review *r, Pb__StackApplyReply **plan, struct sw_
 
 int review_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err)
 {
+	r->only_plans = true;
 	return make_dry_run(r, ret, err) ?: check_copies(r, *ret, /* may_ask */ false, err);
+}
+
+int review_clear_obstacles(struct review *r, struct sw_error *err)
+{
+	sw_automsg Pb__StackApplyReply *plan = NULL;
+
+	return make_dry_run(r, &plan, err);
 }
 
 static int fail_as_restless(struct sw_error *err)
@@ -386,6 +422,7 @@ int review_preview(struct review *r, struct sw_error *err)
 {
 	sw_automsg Pb__StackApplyReply *plan = NULL;
 
+	terms_of(r)->checks_starts = false; /* its images only stand in for the real ones */
 	for (unsigned i = 0; i < DECISIONS_MAX; i++) {
 		if (make_dry_run(r, &plan, &(struct sw_error){0}) != 0)
 			break;

@@ -7,6 +7,7 @@
 
 #include "cli/client/client.h"
 #include "cli/client/reporter.h"
+#include "cli/deploy/obstacles.h"
 
 /** What becomes of a deploy with risks. */
 enum risk_policy {
@@ -30,7 +31,9 @@ struct review {
 		*terms; /* owned; may be NULL, or have `carries`, `files` and `former_stacks` */
 	/* For any other request, makes its dry run with `terms`. Only review_plan may then be used. */
 	int (*plan)(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err);
+	struct clearing clearing; /* is needed if the terms have `checks_starts` */
 
+	bool only_plans; /* so obstacles are reported, and nothing is done about them */
 	unsigned n_fact_rounds;
 	bool is_settled; /* on a dry run */
 };
@@ -40,6 +43,8 @@ bool review_may_refuse(const struct review *r);
 
 /** Makes a dry run that has all the facts. Prints no risk. The caller frees *ret, even after an error. */
 int review_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Deals with the obstacles of a dry run, for a caller that makes the real call in another way. */
+int review_clear_obstacles(struct review *r, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Decides on a dry run, and checks the room for any copies. Call this before changing something that
  * the managers would not undo if they refused the deploy.

@@ -11,6 +11,7 @@
 #include "proto/container.h"
 #include "proto/msg.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 
@@ -315,6 +316,22 @@ static void warn_about_bystander(const struct reporter *out, const struct wait_s
 	}
 }
 
+/* The command succeeds without these replicas, so it must not keep quiet about them. */
+static void warn_about_placeless(const struct reporter *out, const struct progress *p)
+{
+	const Pb__Service *s = p->condition.service;
+	const Pb__Task *t = p->condition.findings[FINDING_NO_NODE].task;
+
+	if (p->n_placeless == 0 || !p->condition.has_converged)
+		return;
+	reporter_warn(out,
+		      "%" PRIu64 " of the %" PRIu64 " replicas of %s had no node before, and still "
+		      "%s none: %s",
+		      p->n_placeless, p->condition.n_desired, s->spec->name,
+		      p->n_placeless == 1 ? "has" : "have",
+		      t != NULL ? t->message : "see its tasks");
+}
+
 int wait_report(const struct reporter *out, const struct wait_scope *scope, struct sw_error *err)
 {
 	const struct ordered_map *services = &scope->watch->services;
@@ -328,6 +345,7 @@ int wait_report(const struct reporter *out, const struct wait_scope *scope, stru
 		if (!wait_scope_depends_on(scope, s))
 			continue;
 		unfinished[n] = wait_scope_judge(scope, s);
+		warn_about_placeless(out, &unfinished[n]);
 		n += !unfinished[n].condition.has_converged ||
 		     unfinished[n].condition.failure.is_present;
 	}

@@ -96,12 +96,27 @@ static void await_healthy_dependencies(const struct wait_scope *scope, struct pr
 	}
 }
 
+/* A command that has seen nothing run has nothing to call a success. */
+static bool has_running_service(const struct wait_scope *scope)
+{
+	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
+
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
+		if (wait_scope_includes(scope, s) &&
+		    judge_alone(scope, s, &scope->terms).condition.n_running > 0)
+			return true;
+	return false;
+}
+
 struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s)
 {
 	enum { CHAIN_MAX = 100 };
 	struct progress p = judge_alone(scope, s, &scope->terms);
 	struct deploy_terms of_blocker = scope->terms;
 
+	if (p.has_no_place && scope->terms.is_of_stack && !scope->has_replaced_data &&
+	    has_running_service(scope))
+		p.condition.has_converged = true;
 	if (scope->terms.start_is_enough && p.condition.has_converged)
 		await_healthy_dependencies(scope, &p);
 	of_blocker.start_is_enough = false; /* or else nothing would be waiting for it */

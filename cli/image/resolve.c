@@ -262,6 +262,12 @@ static bool digest_matches(const Pb__ResolvedImage *resolved, const char *pinned
 	return false;
 }
 
+static void note_refusal(const struct resolver *r, const char *image, const char *reason)
+{
+	if (!sw_strmap_has(r->refusals, image))
+		sw_strmap_set(r->refusals, image, sw_strdup(reason));
+}
+
 /*
  * Replaces *image with the same image pinned to its digest. `deployed_image` is the service's
  * current image, or NULL. A service keeps its current image if the lookup failed or found no
@@ -271,8 +277,12 @@ static void pin_image(const struct resolver *r, char **image, const Pb__Resolved
 		      const char *deployed_image)
 {
 	bool is_unknown = *resolved->pinned_name == 0 || resolved->unverified;
+	bool keeps_image = deployed_image != NULL && is_unknown;
 
-	warn_about_lookup_error(r->out, *image, deployed_image, resolved);
+	if (r->refusals != NULL && *resolved->refusal != 0 && !keeps_image)
+		note_refusal(r, is_unknown ? *image : resolved->pinned_name, resolved->refusal);
+	else
+		warn_about_lookup_error(r->out, *image, deployed_image, resolved);
 	if (r->has_failed_lookup != NULL && is_unknown && *resolved->error != 0)
 		*r->has_failed_lookup = true;
 	if (deployed_image != NULL && (is_unknown || digest_matches(resolved, deployed_image)))
@@ -338,12 +348,14 @@ static bool find_in_request(const Pb__ImageResolveRequest *request, const char *
 	return false;
 }
 
+#define LACKS_LOGIN_TEXT "needs your login, which the nodes lack: add --with-registry-auth"
+
 /*
  * The lookup has used the user's login, which the nodes don't get unless asked. So a new image is
  * looked up once more, as a node would, and the user hears of it before the pull fails.
+ * `new_images` maps each name to the same with its digest.
  */
-static void warn_about_missing_logins(struct client *c, const struct reporter *out,
-				      const struct sw_strmap *new_images)
+static void check_logins_of_nodes(const struct resolver *r, const struct sw_strmap *new_images)
 {
 	sw_automsg Pb__ImageResolveRequest *request =
 		msg_new(&pb__image_resolve_request__descriptor);
@@ -360,14 +372,17 @@ static void warn_about_missing_logins(struct client *c, const struct reporter *o
 		msg_set_str(&image->name, new_images->entries[i].key);
 		msg_add(&request->images, &request->n_images, image);
 	}
-	if (request->n_images == 0 || send_request(c, request, &reply, &ignored) != 0)
+	if (request->n_images == 0 || send_request(r->client, request, &reply, &ignored) != 0)
 		return;
-	for (size_t i = 0; i < reply->n_images; i++)
-		if (*reply->images[i]->pinned_name == 0 || reply->images[i]->unverified)
-			reporter_warn(out,
-				      "image %s needs your login, which the nodes lack: add "
-				      "--with-registry-auth",
-				      request->images[i]->name);
+	for (size_t i = 0; i < reply->n_images; i++) {
+		const char *name = request->images[i]->name;
+		const Pb__ResolvedImage *found = reply->images[i];
+
+		if (r->refusals != NULL && *found->refusal != 0)
+			note_refusal(r, sw_strmap_get(new_images, name), "it " LACKS_LOGIN_TEXT);
+		else if (*found->pinned_name == 0 || found->unverified)
+			reporter_warn(r->out, "image %s " LACKS_LOGIN_TEXT, name);
+	}
 }
 
 static bool is_new_from_registry(const char *image, const Pb__ResolvedImage *resolved,
@@ -413,7 +428,7 @@ int resolve_images(const struct resolver *r, Pb__ServiceSpec *const *specs, size
 			resolved = r->facts->digests->images[index];
 		if (is_new_from_registry(*image, resolved,
 					 find_deployed_image(deployed_services, specs[i])))
-			sw_strmap_set(&new_images, *image, NULL);
+			sw_strmap_set(&new_images, *image, resolved->pinned_name);
 		if (resolved != NULL)
 			pin_image(r, image, resolved,
 				  find_deployed_image(deployed_services, specs[i]));
@@ -422,7 +437,7 @@ int resolve_images(const struct resolver *r, Pb__ServiceSpec *const *specs, size
 		rc = pin_mounted_images(r, specs[i], policy, err);
 	}
 	if (rc == 0 && !r->sends_logins)
-		warn_about_missing_logins(r->client, r->out, &new_images);
+		check_logins_of_nodes(r, &new_images);
 	sw_strmap_fini(&new_images, NULL);
 	sw_strmap_fini(&image_names, NULL);
 	return rc;

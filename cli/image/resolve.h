@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "base/strmap.h"
 #include "cli/client/facts.h"
 #include "cli/client/reporter.h"
 #include "cli/compose/compose.h"
@@ -29,6 +30,11 @@ struct resolver {
 	bool sends_logins; /* the nodes are going to get the user's logins for the registries */
 	char *const *unbuilt_images; /* a dry run has not built these, so they are not looked up */
 	bool *has_failed_lookup; /* if not NULL, this is set when a tag's digest stays unknown */
+	/*
+	 * If not NULL, this gets each image that the nodes would be refused, with the reason, which the
+	 * caller frees. The deploy decides what that means, so there is no warning.
+	 */
+	struct sw_strmap *refusals;
 };
 
 /**

@@ -224,6 +224,20 @@ static void set_platforms(struct resolve_call *call, size_t index, const Pb__Res
 	}
 }
 
+/* `reply` is NULL if the lookup has failed. */
+static void set_refusal(struct resolve_call *call, size_t index, const Pb__ResolveReply *reply,
+			const struct sw_error *status)
+{
+	Pb__ResolvedImage *result = call->reply->images[index];
+	bool is_final = status->code == SW_ENOTFOUND || status->code == SW_EDENIED ||
+			status->code == SW_EAUTH;
+
+	if (reply != NULL && result->n_digests == 0)
+		msg_set_str(&result->refusal, reply->refusal);
+	else if (is_final && *result->pinned_name == 0)
+		msg_set_str(&result->refusal, status->msg);
+}
+
 static void start_lookups_or_reply(struct resolve_call *call);
 
 static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
@@ -240,6 +254,7 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 		sw_strmap_set(&call->unresponsive_hosts, host, call);
 	set_result(call, l->index, digest != NULL && *digest != 0 ? digest : NULL, &reason);
 	set_platforms(call, l->index, status->code == 0 ? (const Pb__ResolveReply *)m : NULL);
+	set_refusal(call, l->index, status->code == 0 ? (const Pb__ResolveReply *)m : NULL, status);
 	free(l);
 	call->n_pending--;
 	start_lookups_or_reply(call);
@@ -328,6 +343,57 @@ static bool ask_holder(struct resolve_call *call, size_t index, enum holders hol
 	return false;
 }
 
+static void fetch_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+{
+	const Pb__ResolveReply *reply = (const Pb__ResolveReply *)m;
+	struct lookup *l = arg;
+	Pb__ResolvedImage *result = l->call->reply->images[l->index];
+	/* A worker may say anything, and this ends up on a terminal. */
+	sw_autofree char *delay =
+		sw_asprintf("%.400s", status->code == 0 ? reply->delay : status->msg);
+	sw_autofree char *refusal = sw_asprintf("%.400s", status->code == 0 ? reply->refusal : "");
+
+	result->is_fetched = status->code == 0 && reply->is_fetched;
+	msg_set_str(&result->error, delay);
+	msg_set_str(&result->refusal, refusal);
+	end_lookup(l);
+}
+
+/* The node gets only the logins that its task would get, and never the caller's own. */
+static void fetch_image(struct resolve_call *call, size_t index)
+{
+	const Pb__ImageToResolve *image = call->request->images[index];
+	const Pb__ImageToResolve without_login = {.name = image->name, .auth = ""};
+	Pb__ResolvedImage *result = call->reply->images[index];
+	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
+	struct sw_error problem; /* its message is a phrase such as "is down" */
+
+	if (call->is_for_viewer) {
+		msg_set_str(&result->refusal, "a read-only context can't have a node pull it");
+		return;
+	}
+	struct rpc_channel *channel =
+		control_get_agent_channel(call->control, image->fetch_node_id, &problem);
+
+	if (channel == NULL) {
+		sw_autofree char *delay = sw_asprintf("the node %s", problem.msg);
+
+		msg_set_str(&result->error, delay);
+		return;
+	}
+	sw_autofree char *logins = credentials_for(call, &without_login);
+	struct lookup *l = sw_new(struct lookup);
+
+	*l = (struct lookup){call, index};
+	request.name = image->name;
+	request.auth = logins;
+	request.fetches = true;
+	request.forbids_pull = image->forbids_pull;
+	call->n_pending++;
+	rpc_call_unary(channel, &resolve_method, &request.base, REGISTRY_TIMEOUT_MS, fetch_on_reply,
+		       l);
+}
+
 static void resolve_image(struct resolve_call *call, size_t index)
 {
 	const Pb__ImageToResolve *image = call->request->images[index];
@@ -340,6 +406,10 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	struct sw_error node_problem; /* its message is a phrase such as "is down" */
 	struct lookup *l;
 
+	if (image->fetch_node_id != 0) {
+		fetch_image(call, index);
+		return;
+	}
 	if (image->wants_ports && ask_holder(call, index, HOLDERS_TRUSTED))
 		return;
 	/* For a pinned name, the registry could add only the platforms. */

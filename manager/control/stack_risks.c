@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/obstacles.h"
 #include "manager/control/scoped_writes.h"
 #include "manager/control/take_over.h"
 #include "manager/store/features.h"
@@ -148,6 +149,11 @@ static void add_ended_routes(struct deployment *d)
 	}
 }
 
+static bool is_held_for_obstacles(const struct deployment *d)
+{
+	return !d->request->dry_run && d->terms.holds && d->reply->risk_report->n_obstacles > 0;
+}
+
 int stack_risks_finish(struct deployment *d, struct sw_error *err)
 {
 	add_ended_routes(d);
@@ -162,6 +168,10 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 	bool is_held = !d->request->dry_run && review_holds(&d->review);
 
 	d->reply->risk_report = review_finish(&d->review);
+	if (d->reply->risk_report != NULL) {
+		obstacles_find(d, d->reply->risk_report);
+		is_held |= is_held_for_obstacles(d);
+	}
 	if (!is_held)
 		return 0;
 	/* Nobody is asked about a deploy that would then be refused. */

@@ -14,6 +14,9 @@
  *	new     a current task is running
  *	failed  its current task failed within the monitor period, or did not start in time
  *
+ * A slot that had no node before the update says nothing about the new version. It gets its new task
+ * last, so that it takes no other slot's place, and the update does not wait for that task's node.
+ *
  * Parallelism limits how many slots are updated at once. With start-first, the old task is stopped
  * once the new task is running. With stop-first, the old task is stopped once the new task is
  * prepared, so that the service stays up while the image is pulled. The new task then waits for the
@@ -27,6 +30,7 @@
 #include "base/str.h"
 #include "manager/store/features.h"
 #include "proto/condition/legacy.h"
+#include "proto/condition/placeless.h"
 #include "proto/condition/task.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
@@ -40,6 +44,8 @@ enum { DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
 struct slot_tally {
 	size_t n_slots;                 /* all slots that take part in the update */
 	size_t n_old, n_busy, n_failed; /* slots in each state; see the top of this file */
+	size_t n_placeless_old;         /* slots without a node that have no current task yet */
+	size_t n_placeless_new;         /* those that have one, for which there is no node either */
 	int64_t latest_start_ms;        /* start time of the newest running task */
 	const Pb__Task *failed_task;    /* NULL unless a task actually failed or restarted */
 };
@@ -220,6 +226,34 @@ static bool is_home_node_available(const struct service_view *v, const Pb__Task 
 	       n->spec->availability == PB__AVAILABILITY__ACTIVE;
 }
 
+/* Whether an attempt to find a node or an address for the task has failed. */
+static bool is_unschedulable(const Pb__Task *t)
+{
+	return t->state <= PB__TASK_STATE__TASK_PENDING && t->message[0] != 0;
+}
+
+/* `old` is an outdated task, or NULL. */
+static bool goes_last(const struct service_view *v, const Pb__Task *old)
+{
+	return old != NULL && task_lacked_place_before(old, v->service->update->started_ms) &&
+	       store_has_feature(v->orch->store, FEATURE_START_CHECKS);
+}
+
+/* Returns false unless the slot had no node before the update, and still has none. */
+static bool tally_placeless(const struct service_view *v, struct slot_tally *tally,
+			    const Pb__Task *current, const Pb__Task *old)
+{
+	if (current == NULL && goes_last(v, old)) {
+		tally->n_placeless_old++;
+		return true;
+	}
+	if (current == NULL || old != NULL ||
+	    !task_lacked_place_before(current, v->service->update->started_ms))
+		return false;
+	tally->n_placeless_new++;
+	return true;
+}
+
 static void tally_slot(struct service_view *v, struct slot_tally *tally, const struct slot *s)
 {
 	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT_TASK),
@@ -232,6 +266,8 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 		return;
 	if (failed_task == NULL && current == NULL && old == NULL &&
 	    slot_has_stopped_permanently(v, s))
+		return;
+	if (updating && failed_task == NULL && tally_placeless(v, tally, current, old))
 		return;
 	/*
 	 * The slot is not busy while its task is waiting for the node that holds its data. The wait may
@@ -274,12 +310,6 @@ static void tally_slots(struct service_view *v, struct slot_tally *tally)
 {
 	for (size_t i = 0; i < v->n_slots; i++)
 		tally_slot(v, tally, &v->slots[i]);
-}
-
-/* Whether an attempt to find a node or an address for the task has failed. */
-static bool is_unschedulable(const Pb__Task *t)
-{
-	return t->state <= PB__TASK_STATE__TASK_PENDING && t->message[0] != 0;
 }
 
 static bool is_on_draining_node(const struct service_view *v, const Pb__Task *t)
@@ -391,7 +421,8 @@ static size_t start_replacements(struct service_view *v, size_t max_slots, bool 
 		if (old == NULL || is_starting(s, old) != starting ||
 		    slot_live_task(v, s, WANT_CURRENT_TASK) != NULL || is_node_ineligible(v, s) ||
 		    slot_is_stopped(s) || slot_is_restarting(v, s) || holds_up_rollback(v, old) ||
-		    (!updating && !service_view_task_must_move(v, old)))
+		    (!updating && !service_view_task_must_move(v, old)) ||
+		    (updating && goes_last(v, old)))
 			continue;
 		bool wait_for_predecessor = !slot_uses_start_first(v, s) && old->node_id != 0;
 		/* An old task that never got connections is stopped at once. */
@@ -408,6 +439,25 @@ static size_t start_replacements(struct service_view *v, size_t max_slots, bool 
 		max_slots--;
 	}
 	return max_slots;
+}
+
+/* These slots serve nobody, so they need not take turns. */
+static void replace_placeless_tasks(struct service_view *v)
+{
+	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++) {
+		const struct slot *s = &v->slots[i];
+		const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED_TASK);
+
+		if (!goes_last(v, old) || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
+		    is_node_ineligible(v, s) || slot_is_stopped(s))
+			continue;
+		service_view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
+		Pb__Task *t = service_view_create_task(v, s->key, /* not_before_ms */ 0,
+						       /* attempt */ 0,
+						       /* wait_for_predecessor */ false);
+
+		t->lacked_place = true;
+	}
 }
 
 /*
@@ -626,6 +676,13 @@ void rolling_update_reconcile(struct service_view *v)
 		start_replacements(v, n_left, /* starting */ false);
 	}
 	if (!service_is_updating(v->service) || tally.n_old > 0 || tally.n_busy > 0)
+		return;
+	if (tally.n_placeless_old > 0) {
+		replace_placeless_tasks(v);
+		return;
+	}
+	/* The update is not complete before the new version has run. */
+	if (tally.n_placeless_new > 0 && tally.n_slots == 0)
 		return;
 	if (v->now_ms < tally.latest_start_ms + update_monitor_ms(c)) {
 		service_view_wake_at(v, tally.latest_start_ms + update_monitor_ms(c));

@@ -18,11 +18,14 @@
 #include "base/str.h"
 #include "manager/data/companions.h"
 #include "manager/sched/returns.h"
+#include "manager/store/features.h"
 #include "manager/store/reasons.h"
 #include "proto/compose_container.h"
 #include "proto/condition/legacy.h"
+#include "proto/condition/placeless.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <stdlib.h>
 
@@ -519,6 +522,33 @@ static bool may_keep_data(const struct companions *c)
 	return false;
 }
 
+/*
+ * An update is about to replace the task. Until then, the task must not take the room that the update
+ * frees for the other slots. An update that waits for its dependencies frees none.
+ */
+static bool leaves_room_to_update(const struct task_group *g, const Pb__Task *t)
+{
+	const Pb__Service *s = g->service;
+
+	if (s == NULL || !service_is_updating(s) || *s->blocked_reason != 0 ||
+	    !store_has_feature(g->store, FEATURE_START_CHECKS))
+		return false;
+	return t->revision_id != s->revision_id && s->spec->replicas > 1 &&
+	       task_lacked_place_before(t, s->update->started_ms);
+}
+
+/* Returns the number of IDs that are left. */
+static size_t drop_tasks_that_leave_room(const struct pass *p, const struct task_group *g,
+					 uint64_t *ids, size_t n)
+{
+	size_t n_left = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (!leaves_room_to_update(g, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i])))
+			ids[n_left++] = ids[i];
+	return n_left;
+}
+
 /* Places the `n` tasks of one group. Some of them may exist only in the transaction. */
 static void place_group(struct pass *p, uint64_t *ids, size_t n)
 {
@@ -534,6 +564,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		companions = companions_find(p->tx, g.service, g.revision->task, first);
 	colocate = companions_need_one_node(&companions);
 	p->returns = returns_find(p->tx, g.service);
+	n = drop_tasks_that_leave_room(p, &g, ids, n);
 	n = place_pinned_tasks(p, &g, ids, n, colocate || may_keep_data(&companions));
 	for (size_t i = 0; i < n; i++) {
 		if (i > 0 && colocate &&

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "proto/condition/placeless.h"
 
 #include <strings.h>
 #include <sys/param.h>
@@ -33,6 +34,33 @@ static int64_t needed_uptime_ms(const struct condition *c, const struct task_lis
 	return period_ms;
 }
 
+/* An outdated task is not counted, because its successor may find a node. */
+static void count_placeless(struct progress *p, const struct task_list *tasks)
+{
+	const struct condition *c = &p->condition;
+	const Pb__Service *s = c->service;
+	bool has_run = false;
+
+	for (size_t i = 0; i < tasks->n; i++) {
+		const Pb__Task *t = tasks->items[i];
+
+		has_run |= t->running_ms != 0;
+		p->n_placeless += task_lacked_place_before(t, c->deploy->command_start_ms) &&
+				  (t->revision_id == s->revision_id || !service_is_updating(s));
+	}
+	p->has_no_place = has_run && p->n_placeless > 0 && p->n_placeless == c->n_desired &&
+			  !s->must_start && !s->must_create;
+}
+
+static bool lacks_only_placeless(const struct progress *p)
+{
+	const struct condition *c = &p->condition;
+	const Pb__Service *s = c->service;
+
+	return c->n_running > 0 && c->n_running + p->n_placeless == c->n_desired &&
+	       !service_is_updating(s) && !s->must_start && !s->must_create;
+}
+
 static void measure_service(struct progress *p, const struct task_list *tasks)
 {
 	struct condition *c = &p->condition;
@@ -57,7 +85,9 @@ static void measure_service(struct progress *p, const struct task_list *tasks)
 	}
 	p->n_reached += c->n_completed;
 	p->n_wanted = c->n_desired + c->n_completed + (s->must_start ? c->n_stopped : 0);
-	c->has_converged &= n_ready >= c->n_desired;
+	count_placeless(p, tasks);
+	c->has_converged |= p->n_placeless > 0 && lacks_only_placeless(p);
+	c->has_converged &= n_ready + p->n_placeless >= c->n_desired;
 	if (service_is_global(s)) {
 		p->n_wanted -= MIN(n_outdated, p->n_wanted);
 		/* Until the managers have created its tasks, nothing says how many it needs. */
@@ -206,6 +236,15 @@ static bool replaces_running_task(const struct condition *c, const struct task_l
 	return false;
 }
 
+/* The tasks that run then are those of the old version, which the command has not asked for. */
+static bool is_taken_back(const struct condition *c)
+{
+	const Pb__UpdateStatus *u = c->service->update;
+
+	return u != NULL && u->state >= PB__UPDATE_STATE__ROLLBACK_RUNNING &&
+	       u->started_ms >= c->deploy->command_start_ms && !c->deploy->wants_rollback;
+}
+
 static bool have_all_started(const struct progress *p, const struct task_list *tasks)
 {
 	const Pb__Service *s = p->condition.service;
@@ -213,6 +252,8 @@ static bool have_all_started(const struct progress *p, const struct task_list *t
 	struct ordered_map_iter it;
 
 	if (s->must_start || *s->blocked_reason != 0 || replaces_running_task(&p->condition, tasks))
+		return false;
+	if (is_taken_back(&p->condition))
 		return false;
 	for (size_t i = 0; i < tasks->n; i++)
 		if (tasks->items[i]->desired != PB__TASK_STATE__TASK_REMOVE)

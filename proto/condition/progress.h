@@ -13,6 +13,8 @@ struct progress {
 	/* Replicas that run or are done. During an update, only those of the new version. */
 	uint64_t n_reached;
 	uint64_t n_wanted;
+	uint64_t n_placeless; /* replicas without a node that had none before the command either */
+	bool has_no_place; /* that is true of all replicas, although the service has run before */
 	const Pb__Task *problem_task; /* the latest to report a failure or a delay, or NULL */
 	const Pb__Task *culprit;      /* the one whose output best explains a failure, or NULL */
 	/*

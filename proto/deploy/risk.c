@@ -1,6 +1,8 @@
 #include "proto/deploy/risk.h"
 
 #include "base/mem.h"
+#include "base/str.h"
+#include "proto/image_name.h"
 
 const char *risk_code(Pb__RiskKind kind)
 {
@@ -12,8 +14,19 @@ const char *risk_code(Pb__RiskKind kind)
 		[PB__RISK_KIND__RISK_MISSING_FILE] = "missing-file",
 		[PB__RISK_KIND__RISK_NEWER_BACKUP] = "newer-backup",
 		[PB__RISK_KIND__RISK_REPLACES_DATA] = "replaces-data",
+		[PB__RISK_KIND__RISK_CANNOT_START] = "cannot-start",
 	};
 
 	/* A later release may know more kinds. */
 	return codes[(size_t)kind < SW_COUNT(codes) ? kind : PB__RISK_KIND__RISK_UNKNOWN];
+}
+
+char *obstacle_describe(const Pb__Obstacle *o, const char *cause)
+{
+	if (*o->image == 0)
+		return sw_asprintf("%s can't start: %s", o->service, cause);
+	sw_autofree char *name = image_display_name(o->image);
+
+	return sw_asprintf("%s can't start, because no node can get the image %s: %s", o->service,
+			   name, cause);
 }

@@ -5,3 +5,5 @@
 
 /** Returns a word such as "hidden-data", which scripts may rely on. */
 const char *risk_code(Pb__RiskKind kind);
+/** Returns a sentence without a capital or a period. The caller frees it. */
+char *obstacle_describe(const Pb__Obstacle *o, const char *cause);

@@ -17,6 +17,7 @@ static const struct deploy_rules compose_rules = {
 	.inherits_mounts = true,
 	.moves_data = true,
 	.takes_idle_ports = true,
+	.checks_starts = true,
 	.retries_given_up = true,
 	.announces_scaling = true,
 	.keeps_containers = true,

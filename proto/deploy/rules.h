@@ -26,6 +26,7 @@ struct deploy_rules {
 	bool inherits_mounts;   /* one that is dropped from an anonymous volume's path stays */
 	bool moves_data;        /* to the node of a service that an edit ties it to */
 	bool takes_idle_ports;  /* from an orphan that does not run */
+	bool checks_starts;     /* changes nothing until each changed service could start */
 	bool retries_given_up;  /* gives new tasks to a service that has failed for good */
 	bool announces_scaling; /* the files undo `compose scale`, even if they give no number */
 	bool keeps_containers; /* a deploy can create them stopped, unpause them, or run them again */

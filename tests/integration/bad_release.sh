@@ -98,7 +98,8 @@ done
 
 echo "== a typo in a constraint"
 echo 'services: {web: {deploy: {placement: {constraints: [node.hostname==typo]}}}}' >typo.yml
-check "up does not succeed" fails_with 3 release 4 "sleep 2; $serve" -f compose.yml -f typo.yml --timeout 2s
+check "up is refused" fails_with 1 release 4 "sleep 2; $serve" -f compose.yml -f typo.yml
+last_said "and says why" "nothing was changed: p_web can.t start: .*node.hostname==typo"
 check "the old release serves on" within 10 output_is 4 visit
 check "the corrected file is deployed" release 4 "sleep 2; $serve"
 

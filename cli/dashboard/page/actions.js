@@ -51,7 +51,11 @@ async function applyStack(method, request, { stack_digest: digest, risk_report: 
 	const holds = !report || report.wanted_images.length + report.wanted_data.length === 0;
 	const reply = await call(method,
 		{ ...request, expected_digest: digest, risk_terms: { ...request.risk_terms, holds, accepted } }, signal);
+	const obstacle = reply.risk_report?.is_held && reply.risk_report.obstacles[0];
 
+	if (obstacle)
+		throw new Error(`Nothing was changed: ${obstacle.service} can't start now: ` +
+			(obstacle.text || 'no node has pulled its image yet. Deploy again in a moment.'));
 	if (reply.risk_report?.is_held)
 		throw Object.assign(new Error('The plan has new risks.'), { code: 'SW_ECONFLICT' });
 }
