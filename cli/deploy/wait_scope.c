@@ -70,9 +70,10 @@ static struct progress judge_alone(const struct wait_scope *scope, const Pb__Ser
 
 /*
  * To the managers, a dependency without a health check is healthy as soon as it runs. If it then
- * exits at once, its dependent has started on a false promise.
+ * exits at once, its dependent has started on a false promise. And a migration that runs again must
+ * complete, even if its dependent is unchanged and so does not wait for it.
  */
-static void await_healthy_dependencies(const struct wait_scope *scope, struct progress *p)
+static void await_dependencies(const struct wait_scope *scope, struct progress *p)
 {
 	enum { TRIAL_MS = 500 };
 	const Pb__ServiceSpec *spec = p->condition.service->spec;
@@ -84,7 +85,7 @@ static void await_healthy_dependencies(const struct wait_scope *scope, struct pr
 		const Pb__Service *s =
 			watch_service_named(scope->watch, spec->depends_on[i]->service);
 
-		if (spec->depends_on[i]->condition != PB__CONDITION__SERVICE_HEALTHY || s == NULL ||
+		if (spec->depends_on[i]->condition == PB__CONDITION__SERVICE_STARTED || s == NULL ||
 		    !wait_scope_includes(scope, s))
 			continue;
 		struct progress dependency = judge_alone(scope, s, &terms);
@@ -118,7 +119,7 @@ struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Servi
 	    has_running_service(scope))
 		p.condition.has_converged = true;
 	if (scope->terms.start_is_enough && p.condition.has_converged)
-		await_healthy_dependencies(scope, &p);
+		await_dependencies(scope, &p);
 	of_blocker.start_is_enough = false; /* or else nothing would be waiting for it */
 	for (int i = 0; i < CHAIN_MAX && !p.condition.failure.is_present; i++) {
 		sw_autofree char *name = service_blocker_name(s);

@@ -3,12 +3,12 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/image_spares.h"
+#include "manager/data/cannot_start.h"
 #include "manager/sched/prospects.h"
 #include "manager/store/features.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/deploy/plan.h"
-#include "proto/deploy/risk.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
@@ -221,28 +221,20 @@ static void check_service(struct survey *survey, const Pb__Service *s)
 /* ---- a plan ---- */
 
 /* A plan has no node fetch anything, so it goes by what the registry has told the manager. */
-static void add_to_plan(const struct deployment *d, Pb__RiskReport *report, const Pb__Obstacle *o)
+static void add_to_plan(struct deployment *d, const Pb__Obstacle *o)
 {
 	if (*o->text == 0)
 		return;
-	if (!o->is_final && *o->image == 0) {
+	if (o->is_final || *o->image != 0)
+		review_add_cannot_start(&d->review, o);
+	else
 		plan_warn_about_command(d->reply, "the deploy would wait until %s can start: %s",
 					o->service, o->text);
-		return;
-	}
-	Pb__Risk *risk = msg_new(&pb__risk__descriptor);
-	sw_autofree char *text = obstacle_describe(o, o->text);
-
-	risk->kind = PB__RISK_KIND__RISK_CANNOT_START;
-	risk->key = sw_hash_str(text);
-	msg_set_str(&risk->service, o->service);
-	msg_set_str(&risk->text, text);
-	msg_set_str(&risk->advice, "unless that changes, the deploy will be refused");
-	msg_add(&report->risks, &report->n_risks, risk);
 }
 
-void obstacles_find(const struct deployment *d, Pb__RiskReport *report)
+void obstacles_find(struct deployment *d)
 {
+	Pb__RiskReport *report = d->review.report;
 	const Pb__RiskTerms *terms = &d->terms;
 	sw_auto(survey) struct survey survey = {d, report};
 
@@ -260,5 +252,5 @@ void obstacles_find(const struct deployment *d, Pb__RiskReport *report)
 	     report->n_obstacles < OBSTACLES_MAX && (s = ordered_map_next(&it)) != NULL;)
 		check_service(&survey, s);
 	for (size_t i = 0; d->request->dry_run && i < report->n_obstacles; i++)
-		add_to_plan(d, report, report->obstacles[i]);
+		add_to_plan(d, report->obstacles[i]);
 }

@@ -4,8 +4,8 @@
 #include "manager/control/deployment.h"
 
 /**
- * Adds the obstacles to `report`, if the terms ask for them. A dry run also gets a risk for each that
+ * Adds the obstacles to the review's report, if the terms ask for them. A dry run also gets a risk for each that
  * is final, and a warning for each that would make the deploy wait. Call this once the transaction is
  * complete.
  */
-void obstacles_find(const struct deployment *d, Pb__RiskReport *report);
+void obstacles_find(struct deployment *d);

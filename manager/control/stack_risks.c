@@ -149,11 +149,6 @@ static void add_ended_routes(struct deployment *d)
 	}
 }
 
-static bool is_held_for_obstacles(const struct deployment *d)
-{
-	return !d->request->dry_run && d->terms.holds && d->reply->risk_report->n_obstacles > 0;
-}
-
 int stack_risks_finish(struct deployment *d, struct sw_error *err)
 {
 	add_ended_routes(d);
@@ -165,13 +160,11 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 				    /* is_partial */ d->request->n_unselected > 0);
 	review_record_partial(&d->review, d->stack_id);
 	review_record_image_lines(&d->review, d->stack_id);
-	bool is_held = !d->request->dry_run && review_holds(&d->review);
+	obstacles_find(d);
+	bool is_obstructed = d->terms.holds && d->review.report->n_obstacles > 0;
+	bool is_held = !d->request->dry_run && (is_obstructed || review_holds(&d->review));
 
 	d->reply->risk_report = review_finish(&d->review);
-	if (d->reply->risk_report != NULL) {
-		obstacles_find(d, d->reply->risk_report);
-		is_held |= is_held_for_obstacles(d);
-	}
 	if (!is_held)
 		return 0;
 	/* Nobody is asked about a deploy that would then be refused. */

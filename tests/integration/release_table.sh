@@ -157,6 +157,9 @@ echo "== a release that fails only on its node"
 write_site web "image: \"$gateway/app:2\", user: nobody-at-all"
 check "docker-compose does not call it started" fails_with 1 "rolled back" by_compose
 write_site web "image: \"$gateway/app:2\""
+echo 'services: {migrate: {command: "false"}}' >failing.yaml
+check "nor a migration that fails, if only that has changed" \
+	fails_with 1 "migrate.*exited \(1\)" laptop docker-compose "${files[@]}" -f failing.yaml up -d
 check "the old release is deployed again" up
 touch "$work_dir/enough"
 wait $visitor
