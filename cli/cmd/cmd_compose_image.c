@@ -8,6 +8,7 @@
 #include "cli/cmd/compose_view.h"
 #include "cli/cmd/deploy_command.h"
 #include "cli/image/inventory.h"
+#include "cli/image/pull_policy.h"
 #include "cli/image/registry_auth.h"
 #include "cli/image/resolve.h"
 #include "cli/service/env_flags.h"
@@ -301,9 +302,10 @@ static const struct compose_build *find_build(const struct compose_result *proje
 }
 
 /* Returns what to report if the service's image is not to be pulled, or else NULL. */
-static const char *reason_to_skip(const struct cli *cli, const struct compose_result *project,
-				  const struct inventory *inventory, const Pb__ServiceSpec *s)
+static const char *reason_to_skip(const struct cli *cli, const struct compose_view *v,
+				  const struct facts *facts, const Pb__ServiceSpec *s)
 {
+	const struct compose_result *project = &v->files;
 	const struct compose_build *build = find_build(project, s->name);
 	const Pb__ContainerSpec *c = s->task->container;
 	const char *policy = cli_option_value(cli, "policy");
@@ -318,9 +320,11 @@ static const char *reason_to_skip(const struct cli *cli, const struct compose_re
 									   : c->pull_policy;
 	if (sw_streq(policy, "never"))
 		return "Skipped";
-	/* Compose expects this one tag to move. */
-	if (sw_streq(policy, "missing") && !sw_ends_with(c->image, ":latest") &&
-	    inventory_find_holder(inventory, inventory_find_image(inventory, c->image)) != NULL)
+	sw_autofree char *full_name = image_full_name(c->image);
+	bool is_expected_to_move = sw_ends_with(full_name, ":latest"); /* as by Compose */
+
+	if (sw_streq(policy, "missing") && !is_expected_to_move &&
+	    pull_policy_has_image(facts, project, &v->services, s))
 		return "Skipped Image is already present locally";
 	return NULL;
 }
@@ -328,7 +332,7 @@ static const char *reason_to_skip(const struct cli *cli, const struct compose_re
 int cmd_compose_pull(struct cli *cli, struct sw_error *err)
 {
 	const char *policy = cli_option_value(cli, "policy") ?: "always";
-	sw_auto(inventory) struct inventory inventory = {0};
+	sw_auto(facts) struct facts facts = {0};
 	sw_auto(compose_view) struct compose_view v = {0};
 	int rc;
 
@@ -339,17 +343,17 @@ int cmd_compose_pull(struct cli *cli, struct sw_error *err)
 	v.name = v.files.name;
 	cli_name_context(cli, "Pulling the images of", v.name);
 	rc = compose_view_refresh(cli, NULL, 0, &v, err)
-		     ?: inventory_fetch(cli->client, &inventory, err);
+		     ?: facts_read(cli->client, FACT_IMAGES | FACT_TAGS | FACT_NODES, &facts, err);
 	for (size_t i = 0; rc == 0 && i < v.files.spec->n_services; i++) {
 		const Pb__ServiceSpec *s = v.files.spec->services[i];
 		const struct compose_build *build = find_build(&v.files, s->name);
-		const char *reason = reason_to_skip(cli, &v.files, &inventory, s);
+		const char *reason = reason_to_skip(cli, &v, &facts, s);
 
 		if (reason != NULL && !cli_flag_is_on(cli, "quiet"))
 			report_resource("Image", s->task->container->image, reason);
 		if (reason != NULL)
 			continue;
-		rc = pull_image(cli, &v, &inventory.nodes, s, err);
+		rc = pull_image(cli, &v, &facts.nodes, s, err);
 		if ((rc == SW_ENOTFOUND || rc == SW_EDENIED) && build != NULL) {
 			cli_warn("%s; it can be built instead", err->msg);
 			rc = 0;

@@ -213,6 +213,24 @@ static const Pb__ImageTag *find_tag(const struct chooser *c, const char *name)
 	return NULL;
 }
 
+bool pull_policy_has_image(const struct facts *facts, const struct compose_result *stack,
+			   const struct object_list *deployed_services, const Pb__ServiceSpec *s)
+{
+	const struct chooser c = {.stack = stack, .facts = facts};
+	const char *name = s->task->container->image;
+	const char *deployed = resolve_find_deployed(deployed_services, s, name);
+	const Pb__Image *named = find_image(&c, name);
+
+	/* A task fetches its image by the digest, which gives it no tag on the node. */
+	if (find_tag(&c, name) != NULL || (named != NULL && named->n_nodes > 0))
+		return true;
+	/* A limited operator gets no record of tags, and an older format has none. */
+	bool lacks_records = facts->tags.n_items == 0;
+
+	return lacks_records && deployed != NULL && image_is_pinned(deployed) &&
+	       is_on_some_node(&c, strchr(deployed, '@') + 1);
+}
+
 /* Pins *name to what the nodes have under that tag, so that no registry has a say. */
 static int use_present_image(const struct chooser *c, char **name, const char *deployed,
 			     struct sw_error *err)

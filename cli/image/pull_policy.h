@@ -32,3 +32,9 @@ unsigned pull_policy_needs(const struct compose_result *stack, struct pull_terms
 int pull_policy_resolve(const struct resolver *r, const struct compose_result *stack,
 			struct pull_terms terms, bool is_dry_run,
 			struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Whether the cluster has an image under the service's tag, so that the policy `missing` fetches
+ * nothing. Needs FACT_IMAGES and FACT_TAGS.
+ */
+bool pull_policy_has_image(const struct facts *facts, const struct compose_result *stack,
+			   const struct object_list *deployed_services, const Pb__ServiceSpec *s);

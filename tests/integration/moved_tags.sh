@@ -70,6 +70,22 @@ check "the project is taken down" laptop down
 check "and comes back" compose_up
 check "with the registry's version" runs 2
 
+echo "== pull leaves an image alone that a deploy has fetched"
+write_project "$image:stable"
+publish_stable() { # VERSION
+	printf 'FROM busybox\nENV VERSION=%s\n' "$1" >Dockerfile && ctl n1 image build -t "$image:stable" . &&
+		ctl n1 image push "$image:stable" && ctl n1 image rm "$image:stable"
+}
+check "a version is published" publish_stable 3
+check "and deployed" compose_up
+check "the tag moves" publish_stable 4
+check "pull skips it" output_matches 'Skipped Image is already present locally' laptop docker-compose pull
+check "docker-compose deploys" compose_up
+check "the same version" runs 3
+check "--policy always pulls" laptop docker-compose pull --policy always
+check "the next deploy" compose_up
+check "has the newer one" runs 4
+
 echo "== a tag that no registry has"
 write_project shop:live
 for version in 2 1; do
