@@ -49,6 +49,7 @@ struct binds {
 	struct rt_mount *items;
 	size_t n, cap;
 	Pb__ContainerSpec *previous; /* the mounts before a restart in place (mounted.h) */
+	char **ownerless_volumes;    /* empty and writable ones, at paths that the image lacks */
 };
 
 static void add_bind(struct binds *binds, char *owned_source, const char *target, bool read_only,
@@ -66,6 +67,7 @@ static void free_binds(struct binds *binds)
 		free(binds->items[i].target);
 	}
 	free(binds->items);
+	sw_strv_free(binds->ownerless_volumes);
 	msg_free((ProtobufCMessage *)binds->previous);
 }
 
@@ -256,16 +258,17 @@ static int write_secrets_and_configs(const struct rt_bundle_args *args, const st
 }
 
 /*
- * Fills a new volume with the files that the image has at `target`. The files are read through a
- * temporary mount of the container's root.
+ * Fills a new volume with the files that the image has at the mount's target, unless the mount says
+ * `nocopy`. The files are read through a temporary mount of the container's root.
  */
 static int populate_volume(const struct rt_bundle_args *args, const char *overlay_options,
-			   const char *name, const char *volume_path, const char *target,
-			   struct sw_error *err)
+			   const char *name, const char *volume_path, const Pb__Mount *m,
+			   bool *ret_image_lacks_path, struct sw_error *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
 	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", args->dir);
+	sw_autofree char *target = sw_path_clean(m->target);
 	int rc = 0;
 
 	if (sw_overlayfs_mount(root_mount_point, 0, overlay_options) < 0)
@@ -273,12 +276,14 @@ static int populate_volume(const struct rt_bundle_args *args, const char *overla
 	{
 		sw_autoclose int root_fd = open(root_mount_point, O_PATH | O_DIRECTORY | O_CLOEXEC);
 		sw_autoclose int fd = sw_openat2(root_fd, target, &how);
+		bool copies = fd >= 0 && !m->no_copy;
 		char fd_path[48];
 
+		*ret_image_lacks_path = fd < 0 && errno == ENOENT;
 		snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
-		if (fd >= 0)
+		if (copies)
 			rc = vol_populate(volume_path, fd_path, err);
-		if (fd >= 0 && rc == 0)
+		if (copies && rc == 0)
 			vol_note_filling(args->volumes, name, fd_path);
 	}
 	umount2(root_mount_point, MNT_DETACH);
@@ -421,13 +426,12 @@ static char *name_anonymous_volume(const struct rt_spec *spec, const struct bind
  * As in Docker, a restart does not fill an empty volume again. It would give the volume the owner that
  * this image has there, and so lock out another service that shares it.
  */
-static bool may_fill(const struct rt_bundle_args *args, const struct binds *binds,
-		     const Pb__Mount *m, const char *name)
+static bool may_fill(const struct rt_bundle_args *args, const struct binds *binds, const char *name)
 {
 	bool has_run = binds->previous != NULL && binds->previous->n_mounts > 0;
 	bool is_restart = has_run || args->spec->files_from != NULL;
 
-	return !m->no_copy && !(is_restart && vol_was_filled(args->volumes, name));
+	return !(is_restart && vol_was_filled(args->volumes, name));
 }
 
 static int add_volume_mount(const struct rt_bundle_args *args, const char *overlay_options,
@@ -437,7 +441,7 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 	sw_autofree char *name =
 		*m->source != 0 ? sw_strdup(m->source)
 				: name_anonymous_volume(args->spec, binds, m->target, mount_index);
-	sw_autofree char *target = sw_path_clean(m->target);
+	bool image_lacks_path = false;
 	char *path = NULL;
 	int rc = 0;
 
@@ -452,12 +456,14 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 	vol_claim(args->volumes, name);
 	if (rc == 0 && *m->subpath != 0)
 		rc = mount_subpath(args, name, m->subpath, mount_index, &path, err);
-	if (rc == 0 && may_fill(args, binds, m, name) && vol_dir_is_empty(path))
-		rc = populate_volume(args, overlay_options, name, path, target, err);
+	if (rc == 0 && may_fill(args, binds, name) && vol_dir_is_empty(path))
+		rc = populate_volume(args, overlay_options, name, path, m, &image_lacks_path, err);
 	if (rc == 0) {
 		bool read_only = m->read_only || is_read_only_mount(path);
 
 		add_bind(binds, take_ptr(&path), m->target, read_only, NULL);
+		if (image_lacks_path && !read_only && *m->subpath == 0)
+			binds->ownerless_volumes = sw_strv_add(binds->ownerless_volumes, name);
 	}
 	vol_release_claim(args->volumes, name);
 	free(path);
@@ -667,6 +673,17 @@ static int give_project_data_to_user(const Pb__ContainerSpec *c, const struct rt
 	return 0;
 }
 
+/* Likewise for a volume that could not take its owner from the image. */
+static int give_new_volumes_to_user(struct vol_store *volumes, const struct binds *binds,
+				    const struct rt_user *user, struct sw_error *err)
+{
+	for (size_t i = 0; user->uid != 0 && i < sw_strv_len(binds->ownerless_volumes); i++)
+		if (vol_give_if_new(volumes, binds->ownerless_volumes[i], user->uid, user->gid,
+				    err) != 0)
+			return err->code;
+	return 0;
+}
+
 static int write_secret_bundle(const struct rt_bundle_args *args, struct rt_config_input input,
 			       struct sw_error *err)
 {
@@ -775,6 +792,8 @@ int rt_prepare_bundle(const struct rt_bundle_args *args, char **ret_overlay_opti
 		rc = prepare_mounts(args, overlay_options, &binds, err);
 	if (rc == 0)
 		rc = resolve_user(args, &user, err);
+	if (rc == 0)
+		rc = give_new_volumes_to_user(args->volumes, &binds, &user, err);
 	if (rc == 0)
 		rc = write_secrets_and_configs(args, &user, &binds, err);
 	if (rc == 0 && args->submount_support != NULL)

@@ -11,6 +11,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
+#include <unistd.h>
 
 /* It is on the directory around the data, which containers can't reach, and which is renamed along. */
 #define FILLING_ATTRIBUTE "user.swarm.filling"
@@ -104,6 +105,32 @@ bool vol_was_filled(const struct vol_store *s, const char *name)
 
 	SW_WARN_IF_ON_LOOP_THREAD();
 	return sw_path_is_absent(options) && getxattr(dir, FILLING_ATTRIBUTE, NULL, 0) > 0;
+}
+
+static bool is_as_new(const struct vol_store *s, const char *name, const char *data)
+{
+	sw_autofree char *options = vol_path(s, name, "options");
+	struct stat st;
+
+	if (!sw_path_is_absent(options) || vol_was_filled(s, name) || lstat(data, &st) != 0)
+		return false;
+	bool is_roots = st.st_uid == 0 && st.st_gid == 0 && st.st_mode == (S_IFDIR | 0755);
+
+	return is_roots && vol_dir_is_empty(data);
+}
+
+int vol_give_if_new(struct vol_store *s, const char *name, uint32_t uid, uint32_t gid,
+		    struct sw_error *err)
+{
+	sw_autofree char *data = vol_path(s, name, "_data");
+	int rc = 0;
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	vol_claim(s, name); /* another container may be about to fill it */
+	if (is_as_new(s, name, data) && lchown(data, uid, gid) != 0)
+		rc = sw_fail_sys(err, errno, "can't change the owner of volume %s", name);
+	vol_release_claim(s, name);
+	return rc;
 }
 
 bool vol_is_as_filled(const struct vol_store *s, const char *name, uint64_t deadline_ms)

@@ -19,3 +19,9 @@ bool vol_was_filled(const struct vol_store *s, const char *name);
  * hold no data. The answer is no after any error, and after the monotonic `deadline_ms`.
  */
 bool vol_is_as_filled(const struct vol_store *s, const char *name, uint64_t deadline_ms);
+/**
+ * Gives a volume to a user if it is as new: empty, root's, and filled by no image. A volume with options
+ * is somebody else's directory, and stays as it is.
+ */
+int vol_give_if_new(struct vol_store *s, const char *name, uint32_t uid, uint32_t gid,
+		    struct sw_error *err) SW_MUST_CHECK;
