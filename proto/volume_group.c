@@ -227,6 +227,11 @@ const char *member_kept_suffix(const char *name)
 	return suffix;
 }
 
+char *member_name_before_keeping(const char *name)
+{
+	return sw_strndup(name, strlen(name) - strlen(member_kept_suffix(name) ?: ""));
+}
+
 bool member_contains(const char *outer, const char *inner)
 {
 	const char *rest = sw_skip_prefix(inner, outer);

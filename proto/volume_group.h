@@ -59,6 +59,8 @@ bool group_mirror_lacks(const Pb__GroupMirror *mirror, const char *member);
 
 /** If `name` is that of kept data, returns its ending, such as ".kept-2". Otherwise returns NULL. */
 const char *member_kept_suffix(const char *name);
+/** Returns the name without such an ending. The caller frees it. */
+char *member_name_before_keeping(const char *name);
 /** Whether `inner` is the volume or directory `outer`, or a directory inside it. */
 bool member_contains(const char *outer, const char *inner);
 /** Whether `name` is a volume's name, or the clean path of a stack's directory. */

@@ -203,7 +203,8 @@ static void volumes_on_listed(struct sw_job *job)
 		rpc_stream_reply(call->stream, &call->reply->base);
 	}
 	if (call->env->duties != NULL &&
-	    (call->request->n_remove > 0 || *call->request->create != 0))
+	    (call->request->n_remove + call->request->n_set_aside > 0 ||
+	     *call->request->create != 0))
 		call->env->on_volumes_changed(call->env->duties);
 	msg_free(&call->reply->base);
 	msg_free(&call->request->base);

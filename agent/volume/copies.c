@@ -464,7 +464,7 @@ char *copies_choose_kept_name(const struct copies *c, const char *member, uint64
 	}
 }
 
-static int keep(const struct copies *c, const char *member, const char *kept, struct sw_error *err)
+int copies_keep(const struct copies *c, const char *member, const char *kept, struct sw_error *err)
 {
 	sw_autofree char *old_stamp = stamp_path(c, is_directory(member) ? member : kept);
 	sw_auto(place) struct place place = {.dir_fd = -1};
@@ -594,7 +594,7 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 		 */
 		*ret_kept = copies_choose_kept_name(
 			c, m->name, f->stamp_epoch < m->epoch ? m->epoch - 1 : f->stamp_epoch);
-		return keep(c, m->name, *ret_kept, err);
+		return copies_keep(c, m->name, *ret_kept, err);
 	case PLAN_RETIRE:
 		return retire(c, m, dir, f, instant_ms, err);
 	case PLAN_KEEP_MIRROR:

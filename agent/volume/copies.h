@@ -78,6 +78,9 @@ int copies_write_stamp(const struct copies *c, const char *member, const Pb__Cop
 uint64_t copies_disk_of(const struct copies *c, const char *member);
 /** Returns NAME.kept-EPOCH, or a variant of it that is still free. */
 char *copies_choose_kept_name(const struct copies *c, const char *member, uint64_t epoch);
+/** Renames a member's data to a name that is free, and takes its stamp away. */
+int copies_keep(const struct copies *c, const char *member, const char *kept,
+		struct sw_error *err) SW_MUST_CHECK;
 /** Moves a side copy's data to the place that containers mount, which must not exist. */
 int copies_adopt_side(const struct copies *c, const char *member, const char *dir,
 		      struct sw_error *err) SW_MUST_CHECK;

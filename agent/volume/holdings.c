@@ -239,6 +239,38 @@ static void remove_directory(const struct copies *c, const char *name, char *con
 	msg_set_str(&u->error, rc != 0 ? err.msg : "");
 }
 
+static int keep_volume(const struct copies *c, const char *name, const char *kept,
+		       struct sw_error *err)
+{
+	HOLD_MEMBER(name);
+	sw_autostrv char **users = vol_list_containers(c->volumes, name);
+
+	if (!vol_name_is_valid(kept) || vol_exists(c->volumes, kept))
+		return sw_fail(err, SW_EEXIST, "volume \"%s\" can't be given the name \"%s\"", name,
+			       kept);
+	if (users != NULL)
+		return sw_fail(err, SW_EPRECOND, "volume \"%s\" is used by container %s", name,
+			       users[0]);
+	return copies_keep(c, name, kept, err);
+}
+
+/* The reply lists the volume under its old name, and says there what has become of it. */
+static void set_aside(const struct copies *c, const char *kept, Pb__NodeUsage *reply)
+{
+	sw_autofree char *name = member_name_before_keeping(kept);
+	struct sw_error err;
+
+	for (size_t i = 0; i < reply->n_volumes; i++) {
+		Pb__VolumeUsage *u = reply->volumes[i];
+
+		if (!sw_streq(u->name, name) || u->removed)
+			continue;
+		u->removed = keep_volume(c, name, kept, &err) == 0;
+		if (!u->removed)
+			msg_set_str(&u->error, err.msg);
+	}
+}
+
 /* While a synchronous standby's disk is not mounted, its volumes only seem to be empty. */
 static bool is_as_filled(const struct copies *c, const char *name, uint64_t deadline_ms)
 {
@@ -289,6 +321,8 @@ void holdings_serve(const struct copies *c, const Pb__VolumesRequest *request, c
 	SW_WARN_IF_ON_LOOP_THREAD();
 	for (size_t i = 0; i < request->n_remove; i++)
 		remove_directory(c, request->remove[i], in_use, reply);
+	for (size_t i = 0; i < request->n_set_aside; i++)
+		set_aside(c, request->set_aside[i], reply);
 	add_directories(c, &names);
 	for (size_t i = 0; i < names.n_entries; i++)
 		if (holdings_has_data(c, names.entries[i].key))

@@ -32,7 +32,8 @@ struct plan {
 	size_t n_removed;
 	const Pb__Service **erased; /* those of them whose anonymous volumes -v deletes */
 	size_t n_erased;
-	char **volumes_in_use; /* by the services that stay */
+	char **volumes_in_use;   /* by the services that stay */
+	char **volumes_of_named; /* those that the named services mount now */
 	bool keeps_stack;
 };
 
@@ -41,6 +42,7 @@ static void plan_fini(struct plan *p)
 	free(p->removed);
 	free(p->erased);
 	sw_strv_free(p->volumes_in_use);
+	sw_strv_free(p->volumes_of_named);
 }
 
 static bool is_inactive(const struct plan *p, const char *key)
@@ -86,6 +88,8 @@ static const char *why_volume_stays(const struct plan *p, const char *name)
 
 	if (sw_strv_has(p->volumes_in_use, name))
 		return "a service that stays mounts it";
+	if (p->named_keys != NULL) /* naming a service activates its profile */
+		return NULL;
 	if (p->follows_compose && files->name != NULL && !sw_strv_has(files->active_volumes, name))
 		return "no active service mounts it";
 	if (!p->follows_compose && files->has_active_profile &&
@@ -94,13 +98,34 @@ static const char *why_volume_stays(const struct plan *p, const char *name)
 	return NULL;
 }
 
-static void keep_service(struct plan *p, const Pb__Service *s, const char *reason)
+static void add_mounted(const Pb__Service *s, char ***names)
 {
 	const Pb__ContainerSpec *c = s->spec->task != NULL ? s->spec->task->container : NULL;
 
-	p->keeps_stack = true;
 	for (size_t i = 0; c != NULL && i < c->n_mounts; i++)
-		p->volumes_in_use = sw_strv_add(p->volumes_in_use, c->mounts[i]->source);
+		*names = sw_strv_add(*names, c->mounts[i]->source);
+}
+
+/* As in Compose, the files decide, so that it makes no difference whether the service is deployed. */
+static bool is_volume_selected(const struct plan *p, const char *name)
+{
+	if (p->named_keys == NULL)
+		return true;
+	if (p->view->files.name == NULL)
+		return sw_strv_has(p->volumes_of_named, name);
+	for (char *const *key = p->named_keys; *key != NULL; key++) {
+		sw_autofree char *pair = sw_asprintf("%s=%s", *key, name);
+
+		if (sw_strv_has(p->view->files.service_volumes, pair))
+			return true;
+	}
+	return false;
+}
+
+static void keep_service(struct plan *p, const Pb__Service *s, const char *reason)
+{
+	p->keeps_stack = true;
+	add_mounted(s, &p->volumes_in_use);
 	cli_warn("service %s stays, because %s", s->spec->name, reason);
 }
 
@@ -116,8 +141,11 @@ static void plan_services(struct plan *p)
 		sw_autofree char *key = compose_key_of_service(s);
 		const char *reason = why_service_stays(p, s, key);
 
-		if (p->named_keys != NULL && !sw_strv_has(p->named_keys, key))
+		if (p->named_keys != NULL && !sw_strv_has(p->named_keys, key)) {
+			add_mounted(s, &p->volumes_in_use);
 			continue;
+		}
+		add_mounted(s, &p->volumes_of_named);
 		if (!s->removing && reason != NULL)
 			keep_service(p, s, reason);
 		else if (!s->removing)
@@ -161,9 +189,10 @@ static char **list_keys_with_erased_logs(const struct plan *p)
 
 /*
  * Finds the volumes that the stack created. If the project's files were read, only those that they
- * still declare count: one that has since become external may be somebody else's by now.
+ * still declare count: one that has since become external may be somebody else's by now. `spared` gets
+ * those whose files `down -v SERVICE` must not delete. A volume with options has none of its own.
  */
-static int find_named_volumes(struct cli *cli, const struct plan *p, char ***names,
+static int find_named_volumes(struct cli *cli, const struct plan *p, char ***names, char ***spared,
 			      struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list volumes = {0};
@@ -179,8 +208,14 @@ static int find_named_volumes(struct cli *cli, const struct plan *p, char ***nam
 		if (p->view->files.name != NULL ? !sw_strv_has(p->view->files.own_volumes, v->name)
 						: !is_own)
 			continue;
+		if (!is_volume_selected(p, v->name))
+			continue;
+		bool goes_with_service = dialect()->empties_volumes && v->n_driver_opts > 0;
+
 		if (reason != NULL)
 			cli_warn("volume %s is kept, because %s", v->name, reason);
+		else if (p->named_keys != NULL && !goes_with_service)
+			*spared = sw_strv_add(*spared, v->name);
 		else
 			*names = sw_strv_add(*names, v->name);
 	}
@@ -246,6 +281,18 @@ int compose_remove_stack(struct cli *cli, const struct compose_view *v, struct s
 	return 0;
 }
 
+/* The caller frees the result. */
+static char *name_owners_of_logs(const Pb__VolumesRequest *request)
+{
+	struct sw_buf names = SW_BUF_INIT(SIZE_MAX);
+
+	if (request->n_remove_logs_of_services == 0)
+		return sw_strdup(request->remove_logs_of_stack);
+	for (size_t i = 0; i < request->n_remove_logs_of_services; i++)
+		sw_buf_addf(&names, "%s%s", i > 0 ? ", " : "", request->remove_logs_of_services[i]);
+	return sw_buf_take(&names);
+}
+
 static int remove_logs(struct cli *cli, const struct plan *p, struct sw_error *err)
 {
 	sw_autostrv char **keys = erases_all_logs(p) ? NULL : list_keys_with_erased_logs(p);
@@ -264,16 +311,18 @@ static int remove_logs(struct cli *cli, const struct plan *p, struct sw_error *e
 		msg_add_str(&request->remove_logs_of_services, &request->n_remove_logs_of_services,
 			    name);
 	}
+	sw_autofree char *whose = name_owners_of_logs(request);
+
 	rc = cli_call_rpc(cli, METHOD_Volumes, &request->base, &r, err);
 	for (size_t i = 0; rc == 0 && i < r->n_nodes; i++) {
 		had_logs |= r->nodes[i]->removed_logs;
 		if (*r->nodes[i]->error != 0)
 			cli_warn("node %s may still have logs of %s (%s): run this command again "
 				 "later, or wait until they expire",
-				 r->nodes[i]->node, stack_name, r->nodes[i]->error);
+				 r->nodes[i]->node, whose, r->nodes[i]->error);
 	}
 	if (had_logs)
-		fprintf(stderr, "Deleted logs of %s\n", stack_name);
+		fprintf(stderr, "Deleted logs of %s\n", whose);
 	return rc;
 }
 
@@ -324,17 +373,30 @@ static void name_folders_that_stay(struct cli *cli, const char *stack)
 	}
 }
 
+/* Earlier releases left these volumes alone, so a script that relies on that must lose no files. */
+static int spare_volumes(struct cli *cli, char *const *names, struct sw_error *err)
+{
+	if (dialect()->empties_volumes)
+		return volumes_set_aside(cli, names, err);
+	for (char *const *name = names; *name != NULL; name++) {
+		sw_autofree char *command = tie_command("rm", *name);
+
+		cli_warn("volume %s is kept, because only a service was named. To delete it: %s",
+			 *name, command);
+	}
+	return 0;
+}
+
 static int remove_data(struct cli *cli, const struct plan *p, struct sw_error *err)
 {
-	sw_autostrv char **volumes = NULL;
+	sw_autostrv char **volumes = NULL, **spared = NULL;
 
-	if (remove_logs(cli, p, err) != 0)
-		return err->code;
-	if (p->named_keys != NULL)
-		cli_warn("named volumes are kept, because other services may need them");
-	else if (find_named_volumes(cli, p, &volumes, err) != 0)
+	if (remove_logs(cli, p, err) != 0 ||
+	    find_named_volumes(cli, p, &volumes, &spared, err) != 0)
 		return err->code;
 	if (compose_remove_volumes(cli, &volumes, p->erased, p->n_erased, err) != 0)
+		return err->code;
+	if (spared != NULL && spare_volumes(cli, spared, err) != 0)
 		return err->code;
 	if (!p->keeps_stack)
 		name_folders_that_stay(cli, p->view->name);

@@ -783,27 +783,32 @@ static bool is_any_volume_being_released(char *const *names, const Pb__UsageRepl
 }
 
 /*
- * Waits for the volumes to be released, and then removes them. The wait matters right after
- * `stack rm`, which returns as soon as the tasks have stopped. The volumes remain in use until the
- * nodes remove the containers a moment later.
+ * The wait matters right after `stack rm`, which returns as soon as the tasks have stopped. The volumes
+ * remain in use until the nodes remove the containers a moment later.
  */
-int volumes_remove(struct cli *cli, char *const *names, bool may_be_missing, FILE *stream,
-		   struct sw_error *err)
+int volumes_await_release(struct cli *cli, char *const *names, Pb__UsageReply **ret_listing,
+			  struct sw_error *err)
 {
 	uint64_t deadline_ms = sw_mono_ms() + RELEASE_TIMEOUT_MS;
 	struct sw_backoff backoff = {.first_ms = 20, .max_ms = 1000};
-	sw_automsg Pb__UsageReply *volume_listing = NULL;
 	const Pb__VolumesRequest list_all = PB__VOLUMES_REQUEST__INIT;
 	int rc;
 
-	while ((rc = cli_call_rpc(cli, METHOD_Volumes, &list_all.base, &volume_listing, err)) ==
-		       0 &&
-	       is_any_volume_being_released(names, volume_listing) && sw_mono_ms() < deadline_ms) {
-		msg_free(&take_ptr(&volume_listing)->base);
+	while ((rc = cli_call_rpc(cli, METHOD_Volumes, &list_all.base, ret_listing, err)) == 0 &&
+	       is_any_volume_being_released(names, *ret_listing) && sw_mono_ms() < deadline_ms) {
+		msg_free(&take_ptr(ret_listing)->base);
 		client_backoff_sleep(&backoff);
 	}
-	if (rc != 0)
-		return rc;
+	return rc;
+}
+
+int volumes_remove(struct cli *cli, char *const *names, bool may_be_missing, FILE *stream,
+		   struct sw_error *err)
+{
+	sw_automsg Pb__UsageReply *volume_listing = NULL;
+
+	if (volumes_await_release(cli, names, &volume_listing, err) != 0)
+		return err->code;
 	report_nodes_without_listing(volume_listing);
 	return remove_volumes(cli, (struct removal){names, may_be_missing, stream, volume_listing},
 			      err);

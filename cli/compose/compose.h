@@ -140,6 +140,7 @@ struct compose_result {
 	size_t n_image_lines;
 	char **active_volumes;   /* those of them that a service of an active profile mounts */
 	char **inactive_volumes; /* those of them that any other service mounts */
+	char **service_volumes;  /* KEY=FULL_NAME for each of them that the service KEY mounts */
 	bool has_active_profile; /* by --profile or COMPOSE_PROFILES */
 	char **profiles;         /* those that any service names */
 	char **unattached_keys;  /* of the services that have `attach: false` */

@@ -474,6 +474,7 @@ void compose_result_fini(struct compose_result *r)
 	free(r->image_lines);
 	sw_strv_free(r->active_volumes);
 	sw_strv_free(r->inactive_volumes);
+	sw_strv_free(r->service_volumes);
 	sw_strv_free(r->profiles);
 	sw_strv_free(r->variables);
 	sw_strv_free(r->refreshed_services);

@@ -234,9 +234,9 @@ static void collect_profiles(const struct yaml_node *services, char ***names)
 	}
 }
 
-/* Lists the project's own volumes that the services mount, by their full names. */
+/* Lists the project's own volumes that the services mount, by their full names, and adds to `pairs`. */
 static char **list_mounted_volumes(struct converter *c, const struct yaml_node *services,
-				   const struct yaml_node *volumes)
+				   const struct yaml_node *volumes, char ***pairs)
 {
 	char **names = NULL;
 
@@ -252,7 +252,10 @@ static char **list_mounted_volumes(struct converter *c, const struct yaml_node *
 				      "volume"))
 				continue;
 			sw_autofree char *name = object_full_name(c, v->value, v->key->text);
+			sw_autofree char *pair =
+				sw_asprintf("%s=%s", services->pairs[i].key->text, name);
 
+			*pairs = sw_strv_add(*pairs, pair);
 			if (!sw_strv_has(names, name))
 				names = sw_strv_add(names, name);
 		}
@@ -428,8 +431,10 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 		ret->named_networks =
 			list_named_networks(l->stack_name, yaml_get(root, "networks"));
 		ret->has_active_profile = l->has_active_profile;
-		ret->active_volumes = list_mounted_volumes(&c, yaml_get(root, "services"), volumes);
-		ret->inactive_volumes = list_mounted_volumes(&c, l->inactive_services, volumes);
+		ret->active_volumes = list_mounted_volumes(&c, yaml_get(root, "services"), volumes,
+							   &ret->service_volumes);
+		ret->inactive_volumes = list_mounted_volumes(&c, l->inactive_services, volumes,
+							     &ret->service_volumes);
 	}
 	ret->volume_names = list_full_names(&c, volumes);
 	ret->network_names = list_full_names(&c, yaml_get(root, "networks"));

@@ -505,6 +505,7 @@ ctl_build_tx_fn ctl_tx_for_volume_create;
 /** Returns the data's name in NAME or NAME@NODE_ID, which the caller frees. *ret_node is NULL for the first form. */
 char *ctl_parse_copy_ref(const struct store *s, const char *ref, const Pb__Node **ret_node);
 ctl_build_tx_fn ctl_tx_for_volume_remove;
+ctl_build_tx_fn ctl_tx_for_volume_set_aside;
 ctl_build_tx_fn ctl_tx_for_volume_forget;
 ctl_build_tx_fn ctl_tx_for_volume_move;
 ctl_build_tx_fn ctl_tx_for_volume_promote;

@@ -6,12 +6,14 @@
  */
 #include "manager/control/internal.h"
 
+#include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/visible.h"
 #include "manager/scope/event_owners.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
+#include "proto/volume_group.h"
 
 enum { QUERY_TIMEOUT_MS = 2000, REMOVE_TIMEOUT_MS = 20000 };
 
@@ -113,6 +115,11 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 		fanout->n_node_ids = r->node_id != 0;
 		for (size_t i = 0; i < r->n_remove; i++)
 			sw_strmap_set(&query->removed, r->remove[i], query);
+		for (size_t i = 0; i < r->n_set_aside; i++) {
+			sw_autofree char *volume = member_name_before_keeping(r->set_aside[i]);
+
+			sw_strmap_set(&query->removed, volume, query);
+		}
 	}
 	ctl_ask_nodes(c, s, fanout);
 }
@@ -120,6 +127,16 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	query_nodes(arg, s, &usage_method, m, QUERY_TIMEOUT_MS);
+}
+
+/* `volume rm` removes a volume's record first. */
+static int check_may_remove(const struct rights *rights, const char *volume, int64_t now_ms,
+			    struct sw_error *err)
+{
+	if (rights_cover_data(rights, volume))
+		return 0;
+	return rights_require(rights, event_owners_find_volume(rights->store, volume, now_ms),
+			      volume, err);
 }
 
 static int check_within_scope(const struct rights *rights, const Pb__VolumesRequest *r,
@@ -130,6 +147,7 @@ static int check_within_scope(const struct rights *rights, const Pb__VolumesRequ
 
 	/* The request is passed on to agents, which may know fields that this manager does not. */
 	rest.n_remove = rest.n_remove_on_node = rest.n_measure = rest.n_remove_logs_of_services = 0;
+	rest.n_set_aside = 0;
 	rest.node_id = 0;
 	rest.remove_logs_of_stack = (char *)"";
 	if (protobuf_c_message_get_packed_size(&rest.base) > 0)
@@ -139,13 +157,13 @@ static int check_within_scope(const struct rights *rights, const Pb__VolumesRequ
 	for (size_t i = 0; rc == 0 && i < r->n_remove_on_node; i++)
 		if (!rights_cover_data(rights, r->remove_on_node[i]))
 			rc = rights_require(rights, NULL, r->remove_on_node[i], err);
-	/* `volume rm` removes a volume's record first. */
 	for (size_t i = 0; rc == 0 && i < r->n_remove; i++)
-		if (!rights_cover_data(rights, r->remove[i]))
-			rc = rights_require(
-				rights,
-				event_owners_find_volume(rights->store, r->remove[i], now_ms),
-				r->remove[i], err);
+		rc = check_may_remove(rights, r->remove[i], now_ms, err);
+	for (size_t i = 0; rc == 0 && i < r->n_set_aside; i++) {
+		sw_autofree char *volume = member_name_before_keeping(r->set_aside[i]);
+
+		rc = check_may_remove(rights, volume, now_ms, err);
+	}
 	return rc;
 }
 
@@ -154,7 +172,7 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	const Pb__VolumesRequest *request = (const Pb__VolumesRequest *)m;
 	struct control *c = arg;
 	struct sw_error err;
-	bool removes = request->n_remove + request->n_remove_on_node > 0 ||
+	bool removes = request->n_remove + request->n_remove_on_node + request->n_set_aside > 0 ||
 		       *request->remove_logs_of_stack != 0;
 	const struct rights rights = rights_of_call(c->env.store, s);
 	int rc = check_within_scope(&rights, request, c->env.proposer.wall_ms(c->env.proposer.arg),
@@ -166,6 +184,11 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	/* `request->remove` lists the volumes to be removed. */
 	for (size_t i = 0; rc == 0 && i < request->n_remove; i++)
 		rc = ctl_check_volume_unused(c, request->remove[i], &err);
+	for (size_t i = 0; rc == 0 && i < request->n_set_aside; i++) {
+		sw_autofree char *volume = member_name_before_keeping(request->set_aside[i]);
+
+		rc = ctl_check_volume_unused(c, volume, &err);
+	}
 	for (size_t i = 0; rc == 0 && i < request->n_remove_on_node; i++)
 		rc = ctl_check_copy_unused(c, request->remove_on_node[i], request->node_id, &err);
 	if (rc != 0) {

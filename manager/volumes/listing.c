@@ -127,8 +127,7 @@ static bool was_kept_for(const struct store *s, const Pb__VolumeCopy *c, const c
 bool listing_copy_belongs_to(const struct store *s, const Pb__VolumeCopy *c, const char *stack_name)
 {
 	const struct store_object *stack = store_find_by_name(s, PB__KIND__KIND_STACK, stack_name);
-	sw_autofree char *original =
-		sw_strndup(c->name, strlen(c->name) - strlen(member_kept_suffix(c->name) ?: ""));
+	sw_autofree char *original = member_name_before_keeping(c->name);
 	const Pb__Volume *v =
 		(const Pb__Volume *)store_find_by_name(s, PB__KIND__KIND_VOLUME, original);
 	sw_autofree char *dir = sw_asprintf(PROJECTS_DIR "/%s", stack_name);

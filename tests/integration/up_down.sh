@@ -133,6 +133,44 @@ check "and leaves the service as it was" output_is "$before" with_key ps -q
 check "with the old one" output_is old with_key exec app cat /run/secrets/key
 check "until up" with_key up -d
 check "sends the new one" output_is new with_key exec app cat /run/secrets/key
+cat >reset.yaml <<'END'
+x-app: &app {image: busybox, init: true, command: [sh, -c, "echo started; exec sleep 1000"], network_mode: none}
+services:
+  cache: {<<: *app, volumes: [cache:/data, both:/both]}
+  db: {<<: *app, volumes: [db:/data, both:/both]}
+volumes: {cache: , db: , both: }
+END
+reset() { laptop docker-compose -p reset -f reset.yaml "$@"; }
+rows_of() { reset exec -T "$1" sh -c 'cat /data/* /both/* 2>/dev/null | xargs'; } # SERVICE
+check "two services with volumes" reset up -d
+for service in cache db; do check "$service writes" reset exec -T $service sh -c "echo $service >/data/row; echo both >/both/row"; done
+check "swarmctl's down -v of one says how to delete its volume" \
+	output_matches 'To delete it: swarmctl volume rm reset_cache$' laptop down -p reset -f reset.yaml -v cache
+check "it comes back" reset up -d
+check "with its files" output_is "cache both" rows_of cache
+check "docker-compose's sets them aside" output_matches 'kept as reset_cache.kept-1\.' reset down -v cache
+check "the service comes back" reset up -d
+check "with only the shared files" output_is both rows_of cache
+check "the other has all of its own" output_is "db both" rows_of db
+check "and its log" output_matches started reset logs db
+check "the project lists the kept data" output_matches 'swarmctl volume rm reset_cache.kept-1' laptop stack data reset
+check "the service goes without -v" reset down cache
+check "-v still finds its volume" output_matches 'kept as reset_cache.kept-2\.' reset down -v cache
+check "which can be deleted" laptop volume rm reset_cache.kept-2
+check "it starts once more" reset up -d
+check "the first files can be put back" laptop volume adopt --yes reset_cache --from reset_cache.kept-1
+check "and are there" within 20 output_is "cache both" rows_of cache
+cat >owners.yaml <<'END'
+x-app: &app {image: busybox, init: true, command: sleep 1000, network_mode: none, user: "1000:2000"}
+services:
+  app: {<<: *app, volumes: [new:/var/lib/app, /anonymous, "bare:/bare:nocopy", known:/tmp, "read:/read:ro", bound:/bound]}
+volumes: {new: , bare: , known: , read: , bound: {driver_opts: {type: none, o: bind, device: /srv/empty}}}
+END
+for node in n1 n2; do on_node $node mkdir /srv/empty; done
+owners() { laptop exec owners_app stat -c %u:%g "$@" | xargs; } # PATH...
+check "a service with a user gets new volumes" laptop up -d -p owners -f owners.yaml
+check "it owns those whose paths its image lacks" output_is "1000:2000 1000:2000 1000:2000" owners /var/lib/app /anonymous /bare
+check "but not the image's, one that it only reads, or the host's" output_is "0:0 0:0 0:0" owners /tmp /read /bound
 ctl n1 operator create --read-only -o "$PWD/viewer.ctx" viewer >/dev/null
 check "a read-only context can look" output_is "tools-base-1" laptop --context ./viewer.ctx compose ps --format '{{.Name}}' base
 check "but not at processes" output_matches "is read-only: it may not list a task's processes" not laptop --context ./viewer.ctx compose top

@@ -1,0 +1,73 @@
+/*
+ * The request behind `docker-compose down -v SERVICE`. It ends a volume's records as a removal does, and
+ * chooses the name under which the nodes will keep its files. The client then tells them.
+ */
+#include "manager/control/internal.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/data/copies.h"
+#include "proto/held_data.h"
+#include "proto/sync_state.h"
+#include "proto/volume_group.h"
+
+#include <inttypes.h>
+
+static bool is_name_taken(const struct store *s, const char *name)
+{
+	struct store_iter it = {0};
+
+	if (store_next_volume_copy(s, name, &(struct store_iter){0}) != NULL)
+		return true;
+	for (const struct store_object *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (held_data_find((const Pb__Node *)o, name) != NULL)
+			return true;
+	return false;
+}
+
+/* The caller frees the result. */
+static char *choose_kept_name(const struct store *s, const char *volume, uint64_t *ret_number)
+{
+	for (*ret_number = 1;; ++*ret_number) {
+		sw_autofree char *name = sw_asprintf("%s.kept-%" PRIu64, volume, *ret_number);
+
+		if (!is_name_taken(s, name))
+			return take_ptr(&name);
+	}
+}
+
+static int check_can_be_kept(const struct store_tx *tx, const char *volume, struct sw_error *err)
+{
+	const Pb__VolumeGroup *g = copies_find_group(tx, volume);
+
+	if (store_find_by_name(store_tx_get_store(tx), PB__KIND__KIND_VOLUME, volume) == NULL)
+		return sw_fail(err, SW_ENOTFOUND, "no such volume: %.200s", volume);
+	/* Its nodes delete whatever is removed from the disk. */
+	if (g != NULL && group_is_synchronous(g))
+		return sw_fail(err, SW_EPRECOND,
+			       "volume %s is on a synchronous disk, where its files can't be set "
+			       "aside. To delete them, run: swarmctl volume rm %s",
+			       volume, volume);
+	return 0;
+}
+
+int ctl_tx_for_volume_set_aside(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+				ProtobufCMessage *reply, struct sw_error *err)
+{
+	const char *volume = ((const Pb__Ref *)m)->ref;
+	struct store_iter it = {0};
+
+	if (check_can_be_kept(tx, volume, err) != 0 ||
+	    ctl_tx_for_volume_remove(c, tx, m, reply, err) != 0)
+		return err->code;
+	sw_autofree char *kept =
+		choose_kept_name(c->env.store, volume, &((Pb__IdReply *)reply)->id);
+
+	/* Kept data belongs to no project, so a limited operator may not make its record. */
+	if (c->writer != NULL && c->writer->is_scoped)
+		return 0;
+	for (const Pb__VolumeCopy *copy;
+	     (copy = store_next_volume_copy(c->env.store, volume, &it)) != NULL;)
+		copies_record_unused(tx, kept, copy->node_id);
+	return 0;
+}
