@@ -72,9 +72,9 @@ check "with the registry's version" runs 2
 
 echo "== pull leaves an image alone that a deploy has fetched"
 write_project "$image:stable"
-publish_stable() { # VERSION
-	printf 'FROM busybox\nENV VERSION=%s\n' "$1" >Dockerfile && ctl n1 image build -t "$image:stable" . &&
-		ctl n1 image push "$image:stable" && ctl n1 image rm "$image:stable"
+publish_stable() { # VERSION: the node never sees this tag, so only a deploy can tell what it means
+	publish "$1" && nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
+		--dest-tls-verify=false "docker://$image:$1" "docker://$image:stable"
 }
 check "a version is published" publish_stable 3
 check "and deployed" compose_up
