@@ -181,7 +181,7 @@ write_pool() { # VERSION
 		      update_config: { failure_action: rollback, monitor: 1s, x-progress-deadline: 20s }
 	YML
 }
-versions() { for slot in 1 2 3; do ctl n1 exec "pool_worker.$slot" printenv VERSION; done 2>/dev/null | xargs; }
+versions() { for slot in 1 2 3; do ctl n1 exec "pool_worker.$slot" sh -c 'echo $VERSION'; done 2>/dev/null | xargs; }
 write_pool 1
 check "three replicas run" laptop up -d -f pool.yaml
 check "a node is drained" ctl n1 node update --availability drain --force n3
