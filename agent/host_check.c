@@ -131,6 +131,7 @@ static void read_facts_in_thread(struct sw_job *job)
 		.shim = check->env->shim,
 		.cgroup_parent = check->env->cgroup_parent,
 		.peer_port = check->env->peer_port,
+		.serves_http = check->env->serves_http,
 	};
 
 	host_facts_read(&query, &check->facts);

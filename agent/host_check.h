@@ -22,6 +22,7 @@ struct host_check_env {
 	const char *interface_prefix;
 	const char *runtime, *shim, *cgroup_parent; /* as in rt_options */
 	unsigned peer_port; /* the agent's port for calls from other nodes */
+	bool serves_http;   /* as agent.conf says */
 };
 
 /** Starts the checks, and sends the reply on `stream` when they have all finished. */

@@ -28,8 +28,7 @@ void cli_fini(struct cli *cli)
 	free(cli->options);
 	sw_strv_free(cli->args);
 	free(cli->current_context_name);
-	sw_strv_free(cli->waiting.deployed_services);
-	sw_strv_free(cli->waiting.answering_routes);
+	waiting_fini(&cli->waiting);
 	reporter_fini(&cli->reporter);
 	*cli = (struct cli){0};
 }

@@ -13,6 +13,7 @@
 #include "overlay/kernel/rtnetlink.h"
 #include "overlay/kernel/wireguard.h"
 #include "overlay/net.h"
+#include "proto/http_route.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -150,6 +151,12 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, /* is_udp */ true, NULL);
 	read_port_owner(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, /* is_udp */ true,
 			"another WireGuard interface");
+	if (!query->serves_http)
+		return;
+	read_port_owner(&facts->ports[HOST_PORT_HTTP], http_entry_port(NULL, /* secure */ false),
+			/* is_udp */ false, "another program");
+	read_port_owner(&facts->ports[HOST_PORT_HTTPS], http_entry_port(NULL, /* secure */ true),
+			/* is_udp */ false, "another program");
 }
 
 /* ---- addresses ---- */

@@ -10,6 +10,7 @@ struct host_query {
 	const char *interface_prefix;
 	const char *runtime, *shim, *cgroup_parent; /* as in rt_options */
 	unsigned peer_port; /* the agent's port for calls from other nodes */
+	bool serves_http;   /* as agent.conf says */
 };
 
 /**

@@ -171,6 +171,11 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 	if ((program = ports[HOST_PORT_WIREGUARD].used_by) != NULL)
 		WARN("%u/udp is in use by %s; tasks in encrypted networks can't run here",
 		     ports[HOST_PORT_WIREGUARD].number, program);
+	for (int i = HOST_PORT_HTTP; i <= HOST_PORT_HTTPS; i++)
+		if (ports[i].used_by != NULL)
+			WARN("%u/tcp is in use by %s; routes (x-http) can't answer on this host, "
+			     "unless the cluster uses other ports (swarmctl update --http-ports)",
+			     ports[i].number, ports[i].used_by);
 }
 
 static void check_firewall(const struct host_facts *facts, const struct checklist_item *item,

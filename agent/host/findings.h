@@ -12,6 +12,8 @@ enum host_port_kind {
 	HOST_PORT_AGENT,            /* the agent's port for calls from other nodes */
 	HOST_PORT_VXLAN,
 	HOST_PORT_WIREGUARD,
+	HOST_PORT_HTTP, /* this and the next are the proxy's */
+	HOST_PORT_HTTPS,
 	HOST_PORT_COUNT
 };
 

@@ -228,7 +228,7 @@ char *task_data_wait_reason(struct task *t)
 		sw_autofree char *name = task_display_name(other->assignment);
 
 		if (sw_mono_ms() - t->wait.for_data_since_ms <
-		    other->revision->task->container->stop_grace_ms + WAIT_MARGIN_MS)
+		    task_stop_grace_ms(other) + WAIT_MARGIN_MS)
 			return sw_asprintf("waiting for task %s to stop using %s", name, place);
 		sw_warn("gave up waiting for a task to leave a volume", SW_ID("task", t->id),
 			SW_STR("other", name), SW_STR("volume", place));

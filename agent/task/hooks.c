@@ -200,5 +200,10 @@ void hooks_stop_container(struct task *t)
 	else if (left_ms < LAST_GRACE_MS)
 		left_ms = LAST_GRACE_MS;
 	task_emit_event(t, TASK_EVENT_KILL);
-	rt_stop(t->container, 0, spec->n_pre_stop > 0 ? (int64_t)left_ms : -1);
+	if (spec->n_pre_stop > 0)
+		rt_stop(t->container, 0, (int64_t)left_ms);
+	else if (task_stop_grace_ms(t) > grace_period_ms(t->revision->task))
+		rt_stop(t->container, 0, (int64_t)task_stop_grace_ms(t));
+	else
+		rt_stop(t->container, 0, -1); /* the container's own period */
 }

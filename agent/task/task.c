@@ -723,6 +723,17 @@ void task_end_for_reboot(struct task *t)
 		      TASK_REBOOT_MESSAGE);
 }
 
+static void record_kill(struct task *t, const struct rt_exit *e)
+{
+	t->status.killed_after_ms = e->killed_after_ms;
+	if (e->killed_after_ms == 0)
+		return;
+	t->status.killed_ms = e->exited_at_ms ?: sw_wall_ms();
+	/* The hooks have used up a part of the period, and the runtime knows only the rest. */
+	if (t->hooks.n_pre_stop_done > 0 && t->request.serial <= t->status.request_done)
+		t->status.killed_after_ms = task_stop_grace_ms(t);
+}
+
 void task_on_exit(struct task *t, const struct rt_exit *e)
 {
 	char reason[600] = "";
@@ -741,6 +752,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	hooks_cancel(t);
 	t->status.paused = false;
 	t->status.exit_code = e->code;
+	record_kill(t, e);
 	emit_exit_events(t, e);
 	effective_exit.code = unhealthy && e->code == 0 ? 1 : e->code;
 	if (unhealthy)

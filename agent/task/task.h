@@ -12,6 +12,7 @@
 #include "agent/task/stop_delay.h"
 #include "agent/task/tasks.h"
 #include "proto/expand.h"
+#include "proto/grace_period.h"
 #include "proto/local.pb-c.h"
 
 /* step.c has the table of the steps that can follow each of these. */
@@ -296,14 +297,12 @@ static inline bool task_must_stay_stopped(const struct task *t)
 	return task_is_standalone(t) ? !t->standalone.should_run : t->stop.stays_down;
 }
 
+/** A task that an update replaces gets the longer of the old and the new period. */
 static inline uint64_t task_stop_grace_ms(const struct task *t)
 {
-	enum { DEFAULT_STOP_GRACE_MS = 10000 };
-	const Pb__ContainerSpec *c = t->revision->task->container;
+	uint64_t own_ms = grace_period_ms(t->revision->task);
 
-	return c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS
-		       ? c->stop_grace_ms
-		       : DEFAULT_STOP_GRACE_MS;
+	return t->assignment->stop_grace_ms > own_ms ? t->assignment->stop_grace_ms : own_ms;
 }
 
 static inline void task_emit_event(const struct task *t, enum task_event event)

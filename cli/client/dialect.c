@@ -9,6 +9,7 @@ static const struct dialect own = {
 	.default_pull = "always",
 	.rebuilds = true,
 	.asks_questions = true,
+	.waits_at_terminal = true,
 	.restarts_failures = true,
 	.removes_one_offs = true,
 };

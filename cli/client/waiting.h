@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/clock.h"
+#include "base/strmap.h"
 #include "cli/client/facts.h"
 #include "cli/client/reporter.h"
 
@@ -11,13 +12,34 @@ struct waiting {
 	uint64_t timeout_ms; /* the user's limit for each wait; 0 leaves it to the wait */
 	uint64_t began_ms;   /* the command's first use of the cluster, on the monotonic clock */
 	char **deployed_services; /* the names of those that a deploy has taken from the files */
-	char **answering_routes;  /* the URLs that answered before the command's change */
-	bool has_replaced_data;   /* the command has, so a rollback would not take it back */
-	bool has_running_tasks;   /* when the last wait for services ended */
+
+	/* What the command knows about its own change: */
+	Pb__HttpListReply *routes_before;  /* NULL if it can be blamed for no route */
+	Pb__ExplainReply *problems_before; /* NULL if they are not known */
+	bool knows_changed_services;       /* they are those that the reporter lists */
+	bool has_replaced_data;            /* so a rollback would not take the change back */
+	bool is_outside_releases;          /* it has made no generation of a stack */
+	bool keeps_specs; /* it only moves or restarts tasks, so an earlier update is not its own */
+	bool moves_tasks; /* it has had tasks marked as `moving` */
+	bool removes_tasks; /* along with their records */
+	uint64_t
+		proxies_changed_ms; /* when it changed their settings, which no node confirms; or 0 */
+
+	struct sw_strmap told; /* what has been warned about */
+	size_t n_killed_services;
+	bool has_running_tasks; /* when the last wait for services ended */
 	/* After a deploy that has changed nothing, its facts still hold for a moment. */
 	const struct facts *facts;
 	uint64_t facts_expire_ms;
 };
+
+void waiting_fini(struct waiting *w);
+/** Whether the command has changed the service, as far as it knows. */
+bool waiting_has_changed(const struct waiting *w, const char *service);
+/** Returns true only the first time that the command asks about this subject. */
+bool waiting_is_news(struct waiting *w, const char *subject);
+/** Prints a warning, unless one of the command's waits has printed the same. */
+void waiting_warn(struct waiting *w, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
 /** Returns the deploy's facts if they have the `wanted` ones, and still hold. Otherwise returns NULL. */
 static inline const struct facts *waiting_find_facts(const struct waiting *w, unsigned wanted)

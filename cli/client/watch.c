@@ -21,6 +21,7 @@ static const struct kind_row {
 	{PB__KIND__KIND_REVISION, &pb__revision__descriptor, offsetof(struct watch, revisions)},
 	{PB__KIND__KIND_SERVICE, &pb__service__descriptor, offsetof(struct watch, services)},
 	{PB__KIND__KIND_STACK, &pb__stack__descriptor, offsetof(struct watch, stacks)},
+	{PB__KIND__KIND_EVENT, &pb__event__descriptor, offsetof(struct watch, events)},
 };
 
 /* ---- the copy ---- */

@@ -24,7 +24,7 @@ struct watch {
 	bool is_over; /* a callback sets this to end watch_run */
 
 	/* Users only read the rest. */
-	struct ordered_map stacks, services, revisions, tasks; /* by ID */
+	struct ordered_map stacks, services, revisions, tasks, events; /* by ID */
 	bool is_complete;        /* the present stream has sent its whole snapshot */
 	int64_t clock_offset_ms; /* the managers' clock minus ours */
 	uint64_t raft_index;     /* of the last change */

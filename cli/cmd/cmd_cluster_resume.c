@@ -1,7 +1,11 @@
 /* `cluster start` and `cluster resume`, which undo what `init --from-target` has held back. */
 #include "cli/cmd/cmd.h"
 
+#include "base/str.h"
+#include "cli/cmd/waits.h"
+#include "cli/deploy/wait_affected.h"
 #include "proto/cluster_pause.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -11,6 +15,27 @@ static void warn_of_held_stacks(const Pb__ClusterResumeReply *reply)
 	for (size_t i = 0; i < reply->n_held_stacks; i++)
 		cli_warn("%s stays stopped, because its data is not back (swarmctl status)",
 			 reply->held_stacks[i]);
+}
+
+static bool is_released(const Pb__Service *s, const void *arg)
+{
+	const Pb__ClusterResumeReply *reply = arg;
+	const char *stack = msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL);
+
+	for (size_t i = 0; stack != NULL && i < reply->n_held_stacks; i++)
+		if (sw_streq(reply->held_stacks[i], stack))
+			return false;
+	return true;
+}
+
+static int await_services(struct cli *cli, const Pb__ClusterResumeReply *reply,
+			  struct sw_error *err)
+{
+	if (!cli_wants_wait(cli))
+		return 0;
+	fflush(stdout);
+	cli_waiting(cli)->keeps_specs = true;
+	return wait_for_affected(cli_waiting(cli), is_released, reply, err);
 }
 
 int cmd_cluster_start(struct cli *cli, struct sw_error *err)
@@ -28,7 +53,7 @@ int cmd_cluster_start(struct cli *cli, struct sw_error *err)
 		printf(CLUSTER_PAUSED_PARTS " stay paused until you run: " CLUSTER_RESUME_COMMAND
 					    "\n");
 	warn_of_held_stacks(reply);
-	return 0;
+	return await_services(cli, reply, err);
 }
 
 int cmd_cluster_resume(struct cli *cli, struct sw_error *err)
@@ -41,5 +66,5 @@ int cmd_cluster_resume(struct cli *cli, struct sw_error *err)
 		return err->code;
 	puts(reply->was_paused ? CLUSTER_PAUSED_PARTS " run again." : "The cluster is not paused.");
 	warn_of_held_stacks(reply);
-	return 0;
+	return reply->was_paused ? await_services(cli, reply, err) : 0;
 }

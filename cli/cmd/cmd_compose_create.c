@@ -7,6 +7,7 @@
 #include "cli/cmd/compose_state.h"
 #include "cli/cmd/deploy_command.h"
 #include "cli/deploy/wait_containers.h"
+#include "cli/deploy/wait_kills.h"
 #include "proto/service_state.h"
 
 static void report(const struct compose_view *before, const struct compose_container *c)
@@ -40,6 +41,8 @@ static int wait_and_report(struct cli *cli, const struct compose_view *before,
 		    sw_strv_has(cli->waiting.deployed_services, s->spec->name))
 			rc = wait_until_created(cli_waiting(cli), s->id, &nodes, err);
 	}
+	if (rc == 0 && compose_view_has_running(before)) /* those may have been replaced */
+		kills_report_removed(cli_waiting(cli), v->stack_id, 0 /* all services */);
 	if (rc != 0 || cli_shared_flag(cli, "quiet"))
 		return rc;
 	rc = compose_view_refresh(cli, NULL, 0, v, err);

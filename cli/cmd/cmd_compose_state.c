@@ -8,10 +8,13 @@
 #include "cli/cmd/compose_state.h"
 #include "cli/cmd/deploy_command.h"
 #include "cli/cmd/steps.h"
+#include "cli/cmd/waits.h"
 #include "cli/deploy/action.h"
 #include "cli/deploy/scale_review.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_affected.h"
 #include "cli/deploy/wait_containers.h"
+#include "cli/deploy/wait_routes.h"
 #include "cli/project/project.h"
 #include "cli/service/project_files.h"
 #include "proto/msg.h"
@@ -489,6 +492,10 @@ static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
 	unsigned flags = cli_shared_flag(cli, "remove-orphans") ? 0 : VIEW_ACTIVE_ONLY;
 	sw_auto(compose_view) struct compose_view v = {0};
 	sw_auto(batch) struct batch b = {0};
+	sw_auto(ordered_map) struct ordered_map awaited = {0};
+	/* With --wait, each service is awaited in its turn, as in Compose. */
+	bool waits = (is_start || is_restart) && cli_wants_wait(cli),
+	     waits_at_end = waits && !cli_shared_flag(cli, "wait");
 	int rc;
 
 	if (action == PB__TASK_ACTION__TASK_ACTION_KILL && dialect()->kills_one_offs)
@@ -514,9 +521,19 @@ static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
 	if (is_start && check_none_is_paused(&v, &b, err) != 0)
 		return err->code;
 	cli_reporter(cli)->is_quiet = true; /* waiting for a dependency shows no progress */
+	if (waits && is_restart && routes_are_possible(&v.services) &&
+	    cli_note_routes(cli, err) != 0)
+		return err->code;
+	for (size_t i = 0; waits_at_end && i < b.n; i++)
+		ordered_map_set(&awaited, ordered_map_id_key(b.services[i]->id), cli);
+	cli_waiting(cli)->keeps_specs = waits && is_restart;
 	if (is_restart && stop_sidecars(cli, &v, &b, err) != 0)
 		return err->code;
 	rc = act_in_order(cli, &v, &b, action, err);
+	if (rc == 0 && waits_at_end) {
+		cli_reporter(cli)->is_quiet = false;
+		rc = wait_for_listed(cli_waiting(cli), &awaited, err);
+	}
 	if (rc == 0 && (is_start || is_restart))
 		warn_about_edits(cli, &v);
 	return rc;

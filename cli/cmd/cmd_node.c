@@ -5,16 +5,20 @@
 #include "base/id.h"
 #include "base/json.h"
 #include "base/mem.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "base/units.h"
 #include "cli/client/host.h"
 #include "cli/cmd/volume_data.h"
+#include "cli/cmd/waits.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_affected.h"
 #include "cli/output/human.h"
 #include "cli/ssh/remote.h"
 #include "proto/local.pb-c.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 #include "proto/volume_group.h"
 
 #include <stdio.h>
@@ -338,6 +342,7 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 {
 	const char *availability = cli_option_value(cli, "availability");
 	bool is_drain = availability != NULL && sw_streq(availability, "drain");
+	bool waits = is_drain ? cli_wants_wait(cli) : cli_flag_is_on(cli, "wait");
 	int rc = 0;
 
 	if (cli_flag_is_on(cli, "with-data"))
@@ -347,6 +352,8 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 		rc = sw_fail(err, SW_EINVAL, "--leave-other-data needs --with-data");
 	if (rc == 0 && is_drain)
 		rc = warn_about_volumes_on_node(cli, cli->args[0], err);
+	if (rc == 0 && is_drain && waits)
+		rc = cli_note_routes(cli, err);
 	if (rc == 0)
 		rc = update_node_with_retry(cli, cli->args[0], cli_option_value(cli, "role"), err);
 
@@ -354,8 +361,7 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 		return rc;
 	printf("%s\n", cli->args[0]);
 	fflush(stdout);
-	return cli_flag_is_on(cli, "wait") ? wait_until_drained(cli_waiting(cli), cli->args[0], err)
-					   : 0;
+	return waits ? wait_until_drained(cli_waiting(cli), cli->args[0], err) : 0;
 }
 
 static int promote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
@@ -388,16 +394,37 @@ int cmd_node_demote(struct cli *cli, struct sw_error *err)
 	return cli_for_each_arg(cli, demote_node, NULL, err);
 }
 
+static int await_moves(struct cli *cli, struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list tasks = {0};
+	sw_auto(ordered_map) struct ordered_map ids = {0};
+
+	if (cli_fetch_all(cli, PB__KIND__KIND_TASK, &tasks, err) != 0)
+		return err->code;
+	for (size_t i = 0; i < tasks.n_items; i++) {
+		const Pb__Task *t = (const Pb__Task *)tasks.items[i];
+
+		if (t->moving && !task_has_ended(t))
+			ordered_map_set(&ids, ordered_map_id_key(t->service_id), cli);
+	}
+	cli_waiting(cli)->moves_tasks = true;
+	return wait_for_listed(cli_waiting(cli), &ids, err);
+}
+
 int cmd_rebalance(struct cli *cli, struct sw_error *err)
 {
 	Pb__RebalanceRequest request = PB__REBALANCE_REQUEST__INIT;
-	Pb__RebalanceReply *reply = NULL;
+	sw_automsg Pb__RebalanceReply *reply = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
 	if (cli->n_args == 1)
 		request.service = cli->args[0];
 	request.dry_run = cli_flag_is_on(cli, "dry-run");
+	bool waits = !request.dry_run && cli_wants_wait(cli);
+
+	if (rc == 0 && waits)
+		rc = cli_note_routes(cli, err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_Rebalance, &request.base, &reply, err);
 	if (rc != 0)
@@ -406,8 +433,8 @@ int cmd_rebalance(struct cli *cli, struct sw_error *err)
 		printf("%s %s\n", request.dry_run ? "would move" : "moving", reply->moves[i]);
 	if (reply->n_moves == 0)
 		printf("Nothing to move: tasks are spread evenly\n");
-	msg_free(&reply->base);
-	return 0;
+	fflush(stdout);
+	return waits && reply->n_moves > 0 ? await_moves(cli, err) : 0;
 }
 
 /* Any other error is left to the removal, which may be allowed where a listing is not. */

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"
+#include "cli/cmd/waits.h"
 #include "cli/deploy/wait.h"
 #include "cli/ssh/remote.h"
 #include "proto/local.pb-c.h"
@@ -161,6 +162,7 @@ static int check_nothing_is_stranded(const struct departure *d, struct sw_error 
 struct warnings {
 	bool omits_data_in_use;
 	size_t n;
+	struct sw_buf items;
 };
 
 static void warnings_on_list(const ProtobufCMessage *m, void *ctx)
@@ -178,7 +180,7 @@ static void warnings_on_list(const ProtobufCMessage *m, void *ctx)
 		if (sw_strv_has((char *const *)other_kinds, item->kind) ||
 		    (w->omits_data_in_use && item->n_users > 0 && item->n_readers == 0))
 			continue;
-		cli_warn("this goes with the node: %s %s", item->kind, name);
+		sw_buf_addf(&w->items, "%s%s %s", w->n > 0 ? ", " : "", item->kind, name);
 		w->n++;
 	}
 }
@@ -188,11 +190,15 @@ size_t node_warn_of_sole_copies(struct client *c, const char *node, bool omits_d
 	static const struct client_stream_ops ops = {.on_message = warnings_on_list,
 						     .timeout_ms = 3000};
 	Pb__DataListRequest request = PB__DATA_LIST_REQUEST__INIT;
-	struct warnings w = {omits_data_in_use};
+	struct warnings w = {omits_data_in_use, .items = SW_BUF_INIT(1 << 20)};
 	struct sw_error ignored;
 
 	request.node = (char *)node;
 	(void)!client_call_streaming(c, METHOD_DataList, &request.base, &ops, &w, &ignored);
+	if (w.n > 0)
+		cli_warn("%s with the node: %s", w.n == 1 ? "this goes" : "these go",
+			 sw_buf_str(&w.items));
+	sw_buf_fini(&w.items);
 	return w.n;
 }
 
@@ -336,7 +342,7 @@ static int retire(struct departure *d, struct sw_error *err)
 	if (rc == 0 && !cli_confirm(d->cli, ASK_RETIRE_NODE, question))
 		rc = sw_fail(err, SW_ECANCELED, "nothing was changed (--yes skips the question)");
 	if (rc == 0)
-		rc = move_data(d, err) ?: update_node(d, /* demotes */ false, err);
+		rc = move_data(d, err) ?: cli_note_routes(d->cli, err) ?: update_node(d, /* demotes */ false, err);
 	if (rc == 0)
 		rc = wait_until_drained(cli_waiting(d->cli), d->name, err)
 			     ?: wait_for_the_rest(d, err);

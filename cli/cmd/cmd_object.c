@@ -12,7 +12,9 @@
 #include "base/mem.h"
 #include "base/portable.h"
 #include "base/str.h"
+#include "cli/cmd/waits.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_affected.h"
 #include "cli/output/human.h"
 #include "cli/output/table.h"
 #include "proto/msg.h"
@@ -353,10 +355,29 @@ static int create_secret_or_config(struct cli *cli, const struct object_kind *k,
 	return rc;
 }
 
-/* Sends the new spec to the managers. If the spec has no data, only the labels change. */
-static int update_secret_or_config(struct cli *cli, const struct object_kind *k, Pb__SecretSpec *s,
-				   struct sw_error *err)
+static bool has_file(Pb__FileRef *const *files, size_t n, uint64_t id)
 {
+	for (size_t i = 0; i < n; i++)
+		if (files[i]->object_id == id)
+			return true;
+	return false;
+}
+
+static bool uses_file(const Pb__Service *s, const void *object_id)
+{
+	const Pb__ContainerSpec *c = s->spec->task != NULL ? s->spec->task->container : NULL;
+	uint64_t id = *(const uint64_t *)object_id;
+
+	return c != NULL &&
+	       (has_file(c->secrets, c->n_secrets, id) || has_file(c->configs, c->n_configs, id));
+}
+
+/* Sends the new spec to the managers. If the spec has no data, only the labels change. */
+static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
+				   const Pb__Secret *object, struct sw_error *err)
+{
+	Pb__SecretSpec *s = object->spec;
+	bool waits = cli->n_args == 2 && cli_wants_wait(cli);
 	Pb__SecretUpdateRequest secret_request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__ConfigUpdateRequest config_request = PB__CONFIG_UPDATE_REQUEST__INIT;
 	bool is_secret = k->pb_kind == PB__KIND__KIND_SECRET;
@@ -367,6 +388,8 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 	secret_request.ref = config_request.ref = cli->args[0];
 	secret_request.spec = s;
 	config_request.spec = (Pb__ConfigSpec *)s;
+	if (rc == 0 && waits)
+		rc = cli_note_routes(cli, err);
 	if (rc == 0)
 		rc = client_call(c, is_secret ? METHOD_SecretUpdate : METHOD_ConfigUpdate,
 				 is_secret ? &secret_request.base : &config_request.base, &reply,
@@ -376,7 +399,11 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 	for (size_t i = 0; i < reply->n_warnings; i++)
 		cli_warn("%s", reply->warnings[i]);
 	printf("%s\n", sw_id_format(reply->id).text);
-	return 0;
+	fflush(stdout);
+	/* Only new content makes a new object, and replaces tasks. */
+	if (!waits || reply->id == object->id)
+		return 0;
+	return wait_for_affected(cli_waiting(cli), uses_file, &reply->id, err);
 }
 
 static void remove_labels(struct cli *cli, Pb__SecretSpec *s)
@@ -421,7 +448,7 @@ int cmd_secret_or_config_update(struct cli *cli, struct sw_error *err)
 			free(object->spec->data.data);
 			object->spec->data = (ProtobufCBinaryData){len, (uint8_t *)data};
 		}
-		rc = update_secret_or_config(cli, k, object->spec, err);
+		rc = update_secret_or_config(cli, k, object, err);
 		if (data != NULL)
 			sw_wipe(data, len);
 	}

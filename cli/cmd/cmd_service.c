@@ -11,7 +11,7 @@
 #include "cli/cmd/steps.h"
 #include "cli/deploy/docker_ports.h"
 #include "cli/deploy/wait.h"
-#include "cli/deploy/wait_lost_routes.h"
+#include "cli/deploy/wait_routes.h"
 #include "cli/image/registry_share.h"
 #include "cli/image/resolve.h"
 #include "cli/image/route_ports.h"
@@ -275,6 +275,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	printf("%s\n", sw_id_format(id).text);
 	fflush(stdout);
 	msg_free(&r->base);
+	routes_note(cli_waiting(cli), /* list */ NULL);
 	return cli_flag_is_on(cli, "detach")
 		       ? 0
 		       : wait_until_converged(cli_waiting(cli), 0 /* no stack */, id,
@@ -324,9 +325,14 @@ int services_scale(struct cli *cli, char *const *pairs, bool waits, struct sw_er
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, n);
 	int rc = cli_for_each(cli, n, scale_service, &(struct scaling){pairs, ids}, err);
 
-	for (size_t i = 0; rc == 0 && waits && i < n; i++)
-		rc = wait_until_converged(cli_waiting(cli), 0 /* no stack */, ids[i],
+	for (size_t i = 0; rc == 0 && waits && i < n; i++) {
+		struct waiting *waiting = cli_waiting(cli);
+
+		/* One service's tasks may be gone by the time that the wait for another has ended. */
+		waiting->removes_tasks |= i > 0;
+		rc = wait_until_converged(waiting, 0 /* no stack */, ids[i],
 					  false /* not a rollback */, err);
+	}
 	return rc;
 }
 
@@ -406,7 +412,7 @@ static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struc
 		rc = registry_send_credentials_for_images(cli->client,
 							  &s->spec->task->container->image, 1, err);
 	if (rc == 0 && !cli_flag_is_on(cli, "detach"))
-		rc = lost_routes_note_service(cli_waiting(cli), s, err);
+		rc = routes_note_service(cli_waiting(cli), s, err);
 	if (rc == 0) {
 		request.id = *ret_id = s->id;
 		request.version = s->version;

@@ -7,6 +7,9 @@
 #include "base/str.h"
 #include "base/units.h"
 #include "cli/cmd/cmd.h"
+#include "cli/cmd/waits.h"
+#include "cli/deploy/wait_affected.h"
+#include "cli/deploy/wait_http.h"
 #include "cli/output/describe.h"
 #include "proto/cluster.h"
 #include "proto/entry.h"
@@ -534,8 +537,48 @@ static int report_test_posts(struct cli *cli, struct sw_error *err)
 	return 0;
 }
 
+static bool changes_routes(const struct cli *cli)
+{
+	static const char *const options[] = {"http-ports", "http-labels", "encrypt-ingress"};
+
+	for (size_t i = 0; i < SW_COUNT(options); i++)
+		if (cli_option_value(cli, options[i]) != NULL)
+			return true;
+	return false;
+}
+
+/* A service whose routes were all silent before would fail the command for a fault of its own. */
+static bool should_answer(const Pb__Service *s, const void *routes_before)
+{
+	const Pb__HttpListReply *before = routes_before;
+	bool was_silent = false;
+
+	for (size_t i = 0; i < before->n_addresses; i++) {
+		const Pb__HttpAddress *a = before->addresses[i];
+
+		if (!sw_streq(a->service, s->spec->name))
+			continue;
+		if (*a->answers_on != 0 ||
+		    a->n_dead_ends == 0) /* else the proxies were the cause */
+			return true;
+		was_silent = true;
+	}
+	return !was_silent && spec_may_have_routes(s->spec);
+}
+
+static int await_routes(struct cli *cli, struct sw_error *err)
+{
+	struct waiting *waiting = cli_waiting(cli);
+
+	fflush(stdout);
+	waiting->keeps_specs = true;
+	waiting->proxies_changed_ms = sw_mono_ms();
+	return wait_for_affected(waiting, should_answer, waiting->routes_before, err);
+}
+
 int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 {
+	bool waits = changes_routes(cli) && cli_wants_wait(cli);
 	int rc;
 
 	if (!settings_any_option_given(cli))
@@ -550,12 +593,16 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 	     cli_option_nth_value(cli, "webhook-add", 1) != NULL))
 		return sw_fail(err, SW_EINVAL,
 			       "--webhook-template needs exactly one --webhook-add");
+	if (waits && cli_note_routes(cli, err) != 0)
+		return err->code;
 	if ((rc = settings_apply_options(cli, err)) != 0)
 		return rc;
 	printf("Swarm updated.\n");
 	if (cli_flag_is_on(cli, "webhook-test") && (rc = report_test_posts(cli, err)) != 0)
 		return rc;
-	return cli_flag_is_on(cli, "autolock") ? cmd_unlock_key(cli, err) : 0;
+	if (cli_flag_is_on(cli, "autolock") && cmd_unlock_key(cli, err) != 0)
+		return err->code;
+	return waits ? await_routes(cli, err) : 0;
 }
 
 /*

@@ -52,6 +52,7 @@ static int await_services(struct cli *cli, const struct project_wish *wish, stru
 	sw_auto(object_list) struct object_list stacks = {0};
 	int rc = cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, err);
 
+	cli_waiting(cli)->has_replaced_data = true;
 	for (size_t i = 0; rc == 0 && i < stacks.n_items; i++) {
 		const Pb__Stack *stack = (const Pb__Stack *)stacks.items[i];
 
@@ -99,6 +100,8 @@ int cmd_stack_restore(struct cli *cli, struct sw_error *err)
 	int rc = volume_check_timeout(cli, err) ?: volume_read_time_limit(cli, &wish.until_ms, err)
 			 ?: cli_get_client(cli, &client, err);
 
+	if (rc == 0 && !wish.is_dry_run)
+		rc = volume_note_routes(cli, err);
 	if (rc != 0 || (rc = project_restore(client, cli_reporter(cli), &wish, err)) != 0)
 		return rc;
 	if (wish.new_name != NULL)

@@ -73,20 +73,37 @@ static bool should_show_message(const Pb__Task *t)
 	return !is_running_as_intended && t->state != PB__TASK_STATE__TASK_SHUTDOWN;
 }
 
+/* Returns what is wrong with the task, or "". The caller frees it. */
+static char *describe_trouble(const Pb__Task *t)
+{
+	const char *message = should_show_message(t) ? t->message : "";
+
+	if (t->killed_after_ms == 0)
+		return sw_strdup(message);
+	sw_autofree char *kill = sw_asprintf("%skilled after %g s (stop_grace_period)",
+					     task_is_up(t) ? "at its last stop, " : "",
+					     (double)t->killed_after_ms / 1000);
+
+	if (*message == 0 || task_is_stopped(t))
+		return take_ptr(&kill);
+	return sw_asprintf("%s; %s", message, kill);
+}
+
 /* Returns the text for the ERROR column: the task's message in quotes, or "". */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {
+	sw_autofree char *message = describe_trouble(t);
 	bool is_truncated =
-		strlen(t->message) > TRUNCATED_ERROR_BYTES && !cli_flag_is_on(cli, "no-trunc");
-	int shown_len = (int)strnlen(t->message,
-				     is_truncated ? TRUNCATED_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
+		strlen(message) > TRUNCATED_ERROR_BYTES && !cli_flag_is_on(cli, "no-trunc");
+	int shown_len =
+		(int)strnlen(message, is_truncated ? TRUNCATED_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
 
-	if (t->message[0] == 0 || !should_show_message(t))
+	if (*message == 0)
 		return sw_strdup("");
 	/* Don't split a UTF-8 character. */
-	while (shown_len > 0 && (t->message[shown_len] & 0xc0) == 0x80)
+	while (shown_len > 0 && (message[shown_len] & 0xc0) == 0x80)
 		shown_len--;
-	return sw_asprintf("\"%.*s%s\"", shown_len, t->message, is_truncated ? "…" : "");
+	return sw_asprintf("\"%.*s%s\"", shown_len, message, is_truncated ? "…" : "");
 }
 
 static const char *health_text(const Pb__Task *t)

@@ -13,6 +13,8 @@
 #include "base/strmap.h"
 #include "cli/cmd/steps.h"
 #include "cli/cmd/volume_data.h"
+#include "cli/cmd/waits.h"
+#include "cli/deploy/wait_affected.h"
 #include "proto/msg.h"
 #include "proto/sync_state.h"
 #include "proto/volume_group.h"
@@ -521,7 +523,18 @@ static int forget_volume(struct cli *cli, size_t arg_index, void *ctx, struct sw
 
 int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 {
-	return cli_for_each_arg(cli, forget_volume, NULL, err);
+	sw_autostrv char **names = NULL;
+	int rc = cli_for_each_arg(cli, forget_volume, NULL, err);
+
+	if (rc != 0 || !cli_wants_wait(cli))
+		return rc;
+	for (size_t i = 0; i < cli->n_args; i++) {
+		sw_autofree char *name = member_parse_name(cli->args[i]);
+
+		names = sw_strv_add(names, name);
+	}
+	fflush(stdout);
+	return wait_for_data_users(cli_waiting(cli), names, err);
 }
 
 /* ---- rm ---- */

@@ -487,6 +487,8 @@ int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 	}
 	if ((rc = review_table(cli, backups, &choice.table, err)) != 0)
 		return rc;
+	if (volume_note_routes(cli, err) != 0)
+		return err->code;
 	if ((rc = cli_call_rpc(cli, METHOD_VolumeRestore, &request.base, &started, err)) != 0)
 		return rc;
 	printf("Restoring snapshot %.8s, of %s", snapshot->id,

@@ -127,7 +127,7 @@ int cmd_volume_carry(struct cli *cli, struct sw_error *err)
 		return err->code;
 	if (cli_flag_is_on(cli, "dry-run"))
 		return 0;
-	if (call(cli, &request, &reply, err) != 0)
+	if (volume_note_routes(cli, err) != 0 || call(cli, &request, &reply, err) != 0)
 		return err->code;
 	return follow(cli, reply, err);
 }

@@ -5,16 +5,14 @@
 #include "cli/backup/project_calls.h"
 #include "cli/backup/restore_report.h"
 #include "cli/cmd/volume_data.h"
-#include "cli/deploy/wait.h"
+#include "cli/cmd/waits.h"
+#include "cli/deploy/wait_affected.h"
 #include "cli/output/progress_line.h"
-#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/sync_state.h"
 #include "proto/volume_group.h"
 
 #include <stdio.h>
-
-enum { ADVICE_PATIENCE_MS = 5000 }; /* longer than a node takes to report its data */
 
 static int poll_operation(struct cli *cli, uint64_t group_id, uint64_t operation_id,
 			  Pb__VolumeStatusReply **status, struct sw_error *err)
@@ -94,64 +92,86 @@ static void print_outcome(const char *name, const Pb__VolumeStatusReply *s)
 		       : "");
 }
 
-int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)
+static bool has_other_operation(const Pb__VolumeStatusReply *s, const Pb__VolumeReply *started)
+{
+	return s->group == NULL || s->group->n_members == 0 ||
+	       group_operation(s->group)->id != started->operation_id;
+}
+
+/* Shows the progress until the data is in place. *s is then the group's status. */
+static int await_data(struct cli *cli, const Pb__VolumeReply *started, Pb__VolumeStatusReply **s,
+		      struct sw_error *err)
 {
 	sw_auto(progress_line) struct progress_line progress = {cli_shared_flag(cli, "quiet")};
-	sw_automsg Pb__VolumeStatusReply *s = NULL;
-	sw_automsg Pb__VolumeStatusReply *done = NULL; /* as last seen with the data in place */
-	uint64_t timeout_ms = 0, steady_since_ms = 0, advised_since_ms = 0;
-	int rc = cli_parse_timeout(cli, &timeout_ms, err);
+	uint64_t timeout_ms = cli_waiting(cli)->timeout_ms, steady_since_ms = 0;
 
-	while (rc == 0 && !cli_shared_flag(cli, "detach") &&
-	       (rc = poll_operation(cli, started->group_id, started->operation_id, &s, err)) == 0) {
-		const Pb__VolumeGroup *g = s->group;
-		sw_autofree char *name = g != NULL ? group_display_name(g) : NULL;
-		bool is_over = g == NULL || g->n_members == 0 ||
-			       group_operation(g)->id != started->operation_id;
+	while (poll_operation(cli, started->group_id, started->operation_id, s, err) == 0) {
+		const Pb__VolumeGroup *g = (*s)->group;
 
-		if (is_over && done != NULL) { /* a later command has taken over */
-			sw_autofree char *done_name = group_display_name(done->group);
-
-			progress_line_fini(&progress);
-			print_outcome(done_name, done);
-			return 0;
-		}
-		if (*s->last_event != 0)
-			return sw_fail(err, SW_EPRECOND, "nothing was changed: %s", s->last_event);
-		if (is_over)
+		if (*(*s)->last_event != 0)
+			return sw_fail(err, SW_EPRECOND, "nothing was changed: %s",
+				       (*s)->last_event);
+		if (has_other_operation(*s, started))
 			return sw_fail(err, SW_EPRECOND,
 				       "the work has ended early: \"swarmctl events --since 10m\" "
 				       "says why");
+		sw_autofree char *name = group_display_name(g);
+
 		if (g->state == PB__GROUP_STATE__GROUP_STEADY) {
 			steady_since_ms = steady_since_ms ?: sw_mono_ms();
 			if (*g->operation->error != 0)
 				return sw_fail(err, SW_EPRECOND, "%s %s unchanged on %s: %s", name,
-					       g->n_members > 1 ? "stay" : "stays", s->primary,
+					       g->n_members > 1 ? "stay" : "stays", (*s)->primary,
 					       g->operation->error);
 			if (*g->problem != 0)
 				return sw_fail(err, SW_EPRECOND, "%s can't take over %s: %s",
-					       s->primary, name, g->problem);
-			if (group_is_established(g) && *s->waiting == 0) {
-				progress_line_fini(&progress);
-				print_outcome(name, s);
-				restore_report_own_paths(cli_reporter(cli), s);
+					       (*s)->primary, name, g->problem);
+			if (group_is_established(g))
 				return 0;
-			}
-			msg_cleanup(&done);
-			done = group_is_established(g) ? msg_clone(&s->base) : NULL;
-			/* A task that advises a command waits for the operator, not for time. */
-			if (!wait_needs_data_command(s->waiting))
-				advised_since_ms = sw_mono_ms();
-			advised_since_ms = advised_since_ms ?: sw_mono_ms();
-			if ((timeout_ms != 0 && sw_mono_ms() - steady_since_ms > timeout_ms) ||
-			    sw_mono_ms() - advised_since_ms > ADVICE_PATIENCE_MS)
-				return sw_fail(err, SW_ETIMEOUT,
-					       "%s is on %s, but not all of its tasks run: %s",
-					       name, s->primary, s->waiting);
+			if (timeout_ms != 0 && sw_mono_ms() - steady_since_ms > timeout_ms)
+				return sw_fail(err, SW_ETIMEOUT, "%s has yet to take over %s",
+					       (*s)->primary, name);
 		}
-		show_progress(&progress, name, s);
+		show_progress(&progress, name, *s);
 	}
-	return rc;
+	return err->code;
+}
+
+static int await_users(struct cli *cli, const Pb__VolumeGroup *g, struct sw_error *err)
+{
+	sw_autostrv char **names = NULL;
+
+	for (size_t i = 0; i < g->n_members; i++)
+		names = sw_strv_add(names, g->members[i]->name);
+	return wait_for_data_users(cli_waiting(cli), names, err);
+}
+
+int volume_note_routes(struct cli *cli, struct sw_error *err)
+{
+	return cli_shared_flag(cli, "detach") ? 0 : cli_note_routes(cli, err);
+}
+
+int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)
+{
+	sw_automsg Pb__VolumeStatusReply *in_place = NULL, *later = NULL;
+
+	if (cli_shared_flag(cli, "detach"))
+		return 0;
+	if (await_data(cli, started, &in_place, err) != 0)
+		return err->code;
+	sw_autofree char *name = group_display_name(in_place->group);
+
+	restore_report_own_paths(cli_reporter(cli), in_place);
+	if (await_users(cli, in_place->group, err) != 0)
+		return sw_wrap(err, "%s %s on %s", name,
+			       in_place->group->n_members > 1 ? "are" : "is", in_place->primary);
+	/* Only now is it known for how long the tasks were down. */
+	if (*in_place->waiting != 0 &&
+	    poll_operation(cli, started->group_id, started->operation_id, &later, err) != 0)
+		return err->code;
+	print_outcome(name,
+		      later == NULL || has_other_operation(later, started) ? in_place : later);
+	return 0;
 }
 
 /* ---- move ---- */
@@ -166,6 +186,8 @@ int volume_move(struct cli *cli, const char *volume, const char *node, struct sw
 	request.node = (char *)node;
 	request.leave_other_data = cli_flag_is_on(cli, "leave-other-data");
 	request.cancel = cli_shared_flag(cli, "cancel");
+	if (!request.cancel && volume_note_routes(cli, err) != 0)
+		return err->code;
 	if ((rc = cli_call_rpc(cli, METHOD_VolumeMove, &request.base, &reply, err)) != 0)
 		return rc;
 	if (reply->operation_id != 0 && !request.cancel)
@@ -190,7 +212,7 @@ static int confirm_and_follow(struct cli *cli, enum cli_method method, ProtobufC
 			      uint64_t *confirmed_node_id, const char *participle,
 			      struct sw_error *err)
 {
-	int rc = volume_check_timeout(cli, err);
+	int rc = volume_check_timeout(cli, err) ?: volume_note_routes(cli, err);
 
 	while (rc == 0) {
 		sw_automsg Pb__VolumeReply *reply = NULL;

@@ -172,6 +172,7 @@ static int await_stack(struct cli *cli, size_t arg_index, void *arg, struct sw_e
 		if (is_of_stack && (i > arg_index || other->copied_stack_id == 0))
 			return 0;
 	}
+	cli_waiting(cli)->has_replaced_data = true;
 	return wait_until_converged(cli_waiting(cli), stack_id, 0, /* rollback_requested */ false,
 				    err);
 }
@@ -183,7 +184,7 @@ int cmd_volume_take_over(struct cli *cli, struct sw_error *err)
 		.items = sw_new_n(struct take_over, cli->n_args), .n = cli->n_args};
 	static cli_arg_fn *const steps[] = {check, begin, follow_copy, await_stack};
 	int rc = volume_check_timeout(cli, err)
-			 ?: cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &all.copies, err);
+			 ?: cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &all.copies, err) ?: volume_note_routes(cli, err);
 
 	if (rc != 0)
 		return rc;

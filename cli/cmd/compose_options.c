@@ -299,6 +299,8 @@ const struct cli_option compose_restart_options[] = {
 	{"no-deps", 0, NULL,
 	 "Do not restart the services that ask to be restarted along with these"},
 	STOP_TIMEOUT,
+	WAIT,
+	WAIT_TIMEOUT,
 	{0},
 };
 
@@ -343,7 +345,7 @@ const struct cli_option compose_scale_options[] = {
 };
 
 const struct cli_option compose_start_options[] = {
-	{"wait", 0, NULL, "Wait until the containers are healthy"},
+	WAIT,
 	WAIT_TIMEOUT,
 	{0},
 };

@@ -6,9 +6,10 @@
 #include "base/str.h"
 #include "cli/client/dialect.h"
 #include "cli/deploy/wait_disks.h"
-#include "cli/deploy/wait_lost_routes.h"
+#include "cli/deploy/wait_routes.h"
 #include "cli/output/plan.h"
 #include "proto/deploy/plan.h"
+#include "proto/msg.h"
 
 void deploy_command_fini(struct deploy_command *c)
 {
@@ -211,11 +212,30 @@ static void note_changed_services(struct reporter *out, const Pb__StackApplyRepl
 	}
 }
 
-/* A command that has changed nothing can't be blamed for a route that stops answering. */
-static void note_routes(struct deploy_command *c)
+static bool removes_tasks(const Pb__PlanItem *item)
 {
-	if (c->deploy.reply->changed)
-		lost_routes_note(cli_waiting(c->cli), deploy_latest_facts(&c->deploy)->routes);
+	return sw_streq(item->kind, PLAN_SERVICE) &&
+	       (sw_streq(item->action, PLAN_REMOVE) ||
+		item->reason == PB__PLAN_REASON__PLAN_REASON_SCALED);
+}
+
+/* Tells the wait what the command has changed, because it is blamed for nothing else. */
+static void note_change(struct deploy_command *c)
+{
+	const Pb__StackApplyReply *reply = c->deploy.reply;
+	const struct facts *facts = deploy_latest_facts(&c->deploy);
+	const Pb__ExplainReply *problems = facts->problems ?: c->deploy.facts.problems;
+	struct waiting *waiting = cli_waiting(c->cli);
+
+	note_changed_services(c->deploy.out, reply);
+	waiting->knows_changed_services = reply->has_whole_plan;
+	for (size_t i = 0; i < reply->n_plan; i++)
+		waiting->removes_tasks |= removes_tasks(reply->plan[i]);
+	if (reply->changed && c->intent.will_wait)
+		routes_note(waiting, facts->routes);
+	msg_cleanup(&waiting->problems_before);
+	if (problems != NULL)
+		waiting->problems_before = msg_clone(&problems->base);
 }
 
 /* The generation also shows a change by a first attempt whose reply was lost. */
@@ -252,8 +272,7 @@ int deploy_command_apply(struct deploy_command *c, struct sw_error *err)
 
 	if (is_worth_reporting(d))
 		plan_print_outcome(d->out, d->reply, "the file");
-	note_changed_services(d->out, d->reply);
-	note_routes(c);
+	note_change(c);
 	offer_facts(d, waiting);
 	waiting->deployed_services = take_ptr(&d->selected_services);
 	if (!c->intent.will_wait)
@@ -302,7 +321,7 @@ int deploy_command_roll_back(struct deploy_command *c, const char *ref, uint64_t
 		cli_name_context(c->cli, "Rolling back", ref);
 	if (roll_back_with_kept_parts(d, ref, generation, err) != 0)
 		return err->code;
-	note_routes(c);
+	note_change(c);
 	if (c->intent.is_dry_run)
 		print_plan(c, "the rollback target", /* is_partial */ false);
 	else

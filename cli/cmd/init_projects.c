@@ -11,6 +11,7 @@
 #include "cli/backup/restore_report.h"
 #include "cli/backup/return_plan.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_routes.h"
 #include "proto/cluster_pause.h"
 #include "proto/msg.h"
 
@@ -366,6 +367,7 @@ static char *advise_on_failed_start(const struct comeback *x, const char *projec
 
 static void wait_for_projects(struct comeback *x, const Pb__ClusterResumeReply *reply)
 {
+	routes_note(cli_waiting(x->cli), /* list */ NULL); /* every route is new to this host */
 	for (size_t i = 0; i < x->facts.stacks.n_items && !was_interrupted(x); i++) {
 		const Pb__Stack *stack = (const Pb__Stack *)x->facts.stacks.items[i];
 		struct sw_error err;

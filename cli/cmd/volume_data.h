@@ -7,7 +7,9 @@
 /** Appends the JSON of `volume inspect` for each of the names, which end with NULL. */
 int volumes_describe(struct cli *cli, char *const *names, json_t *results,
 		     struct sw_error *err) SW_MUST_CHECK;
-/** Shows the progress of a move, a promotion or a restore, until its tasks run again. */
+/** Call this before an operation starts. It does nothing if the command will not wait. */
+int volume_note_routes(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
+/** Shows the progress of a move, a promotion or a restore, and then waits for its services. */
 int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Frees *status, waits briefly, and asks for the group. Waits for a new leader if necessary. */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/task_error.h"
+#include "cli/deploy/wait_kills.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
 
@@ -76,6 +77,17 @@ static int check_request_errors(const char *service, const Pb__ServiceActionRepl
 	return 0;
 }
 
+static void report_kills(struct waiting *waiting, const char *service,
+			 const Pb__ServiceActionReply *reply, const struct object_list *tasks)
+{
+	for (size_t i = 0; i < reply->n_tasks; i++) {
+		const Pb__Task *asked = reply->tasks[i], *t = cli_find_by_id(tasks, asked->id);
+
+		if (t != NULL && t->killed_after_ms != 0 && t->killed_ms != asked->killed_ms)
+			kills_report_task(waiting, service, t);
+	}
+}
+
 /* Says once why a task waits. Fails if its node is down and nothing can take its place. */
 static int explain_delay(struct waiting *waiting, const char *service, const Pb__Task *t,
 			 uint64_t *told_hash, struct sw_error *err)
@@ -120,8 +132,10 @@ static int await_reply(struct waiting *waiting, const Pb__ServiceActionRequest *
 			if (action_check(request->ref, reply->tasks[n_done], &tasks, &has_ended,
 					 err) != 0)
 				return err->code;
-		if (n_done == reply->n_tasks)
+		if (n_done == reply->n_tasks) {
+			report_kills(waiting, request->ref, reply, &tasks);
 			return check_request_errors(request->ref, reply, &tasks, err);
+		}
 		if (sw_mono_ms() >= explain_at_ms) {
 			explain_at_ms = sw_mono_ms() + EXPLAIN_INTERVAL_MS;
 			if (explain_delay(waiting, request->ref,

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "cli/deploy/wait_http.h"
-#include "cli/deploy/wait_lost_routes.h"
+#include "cli/deploy/wait_routes.h"
 #include "proto/deploy/fit.h"
 
 /* The facts that only the stack's ID leads to. */
@@ -26,7 +26,7 @@ static bool will_check_routes(const struct deploy *d, const struct facts *known)
 	for (size_t i = 0; i < spec->n_services; i++)
 		if (spec_may_have_routes(spec->services[i]))
 			return true;
-	return lost_routes_are_possible(&known->services);
+	return routes_are_possible(&known->services);
 }
 
 /* What the steps after the builds depend on. */

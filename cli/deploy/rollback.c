@@ -3,7 +3,7 @@
 
 #include "base/mem.h"
 #include "cli/deploy/risk_terms.h"
-#include "cli/deploy/wait_lost_routes.h"
+#include "cli/deploy/wait_routes.h"
 
 static bool checks_routes(const struct deploy *d)
 {
@@ -15,7 +15,7 @@ static int read_routes(struct deploy *d, struct sw_error *err)
 {
 	if (facts_read(d->client, FACT_SERVICES, &d->facts, err) != 0)
 		return err->code;
-	if (!lost_routes_are_possible(&d->facts.services))
+	if (!routes_are_possible(&d->facts.services))
 		return 0;
 	return facts_read(d->client, FACT_ROUTES, &d->facts, err);
 }

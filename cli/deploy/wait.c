@@ -11,15 +11,17 @@
 #include "cli/client/dialect.h"
 #include "cli/client/link.h"
 #include "cli/deploy/wait_http.h"
-#include "cli/deploy/wait_lost_routes.h"
+#include "cli/deploy/wait_kills.h"
 #include "cli/deploy/wait_report.h"
+#include "cli/deploy/wait_routes.h"
 #include "cli/deploy/wait_scope.h"
 #include "cli/output/aftermath.h"
 #include "cli/output/ansi.h"
 #include "cli/output/board.h"
 #include "cli/output/guard.h"
 #include "cli/output/human.h"
-#include "cli/project/project.h"
+#include "proto/condition/legacy.h"
+#include "proto/msg.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,7 +30,8 @@
 #include <unistd.h>
 
 enum {
-	TABLE_MIN_LINES = 5, /* no footer leaves the table fewer lines than this */
+	TABLE_MIN_LINES = 5,       /* no footer leaves the table fewer lines than this */
+	ADVICE_PATIENCE_MS = 5000, /* longer than a node takes to report its data */
 };
 
 #define WATCHING_TEXT "Watching for early failures. Ctrl-C only ends this wait.\n"
@@ -40,7 +43,10 @@ struct waiter {
 	struct watch watch;
 	struct wait_scope scope;
 	bool needs_redraw;
+	bool may_miss_kill;        /* a task that may have been killed is gone from the watch */
+	uint64_t advised_since_ms; /* since when a task has been asking for a command, or 0 */
 	bool stdout_is_terminal, quiet;
+	bool shows_only_own; /* the command is about some services, and not about their stack */
 	bool has_explained_watching; /* the output, if it is not a terminal, has WATCHING_TEXT */
 	char *last_printed;          /* the progress table as it was last printed */
 	struct sw_buf all_printed;   /* off a terminal, every line so far */
@@ -91,6 +97,8 @@ static struct board_row progress_row(const struct waiter *w, const Pb__Service *
 	    (!w->out->remarks.are_held || w->stdout_is_terminal ||
 	     task_reason(p.problem_task) != PB__TASK_REASON__REASON_HEALTH_CHECK))
 		row.reason = p.problem_task->message;
+	if (row.converged && w->stdout_is_terminal && wait_scope_awaits_stop(&w->scope, s))
+		row.reason = "an old task has yet to stop";
 	if (p.trial_state != NULL) {
 		unit_format_duration(p.trial_ms * 1000000, period);
 		snprintf(buffer->text, sizeof buffer->text, "%s; watching it for %s", p.trial_state,
@@ -179,7 +187,7 @@ static void show_progress(struct waiter *w)
 	rows = sw_new_n(struct board_row, ordered_map_count(&w->watch.services) + 1);
 	texts = sw_new_n(struct state_text, ordered_map_count(&w->watch.services) + 1);
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
-		if (s->one_off && !wait_scope_includes(&w->scope, s))
+		if ((s->one_off || w->shows_only_own) && !wait_scope_includes(&w->scope, s))
 			continue;
 		rows[n] = progress_row(w, s, &texts[n]);
 		if (rows[n].converged && reporter_omits_service(w->out, s->spec->name))
@@ -198,6 +206,21 @@ static void show_progress(struct waiter *w)
 
 /* ---- the watch ---- */
 
+/* After a move of data, a task that advises a command waits for the operator, and not for time. */
+static void give_up_on_advice(struct waiter *w)
+{
+	const Pb__Service *s = watch_service(&w->watch, w->scope.pending_id);
+	const Pb__Task *t = s != NULL ? wait_scope_judge(&w->scope, s).problem_task : NULL;
+	uint64_t now_ms = sw_mono_ms();
+
+	if (t == NULL || !wait_needs_data_command(t->message))
+		w->advised_since_ms = 0;
+	else if (w->advised_since_ms == 0)
+		w->advised_since_ms = now_ms;
+	else if (now_ms - w->advised_since_ms > ADVICE_PATIENCE_MS)
+		w->watch.deadline_ms = now_ms;
+}
+
 /* Judges every service. Time alone can finish one, when its monitor period ends. */
 static void waiter_on_tick(struct watch *watch)
 {
@@ -206,9 +229,17 @@ static void waiter_on_tick(struct watch *watch)
 
 	watch->is_over = wait_scope_look(&w->scope, w->began_ms);
 	w->needs_redraw |= watch->is_over;
+	if (w->scope.keeps_specs)
+		give_up_on_advice(w);
 	/* The first table waits for a tick, because most of its rows are about to change. */
 	if (watch->is_over || !is_first)
 		show_progress(w);
+}
+
+/* A task can end and be removed in one change. */
+static bool may_have_been_killed(const Pb__Task *t)
+{
+	return t->killed_after_ms != 0 || (task_has_run(t) && !task_has_ended(t));
 }
 
 /* The wait can't end while one service is unfinished, so a change need not cost a look at all. */
@@ -220,6 +251,8 @@ static void waiter_on_change(struct watch *watch, Pb__Kind kind, const void *old
 						  : ((const Pb__Service *)object)->id;
 
 	w->needs_redraw = true;
+	if (kind == PB__KIND__KIND_TASK && new == NULL)
+		w->may_miss_kill |= may_have_been_killed(old);
 	/* The removal of a service comes to light just before a snapshot is complete. */
 	if (!watch->is_complete && (new != NULL || kind == PB__KIND__KIND_TASK))
 		return;
@@ -257,23 +290,24 @@ int wait_conclude(struct waiting *waiting, const struct wait_scope *scope, uint6
 		  bool prints_addresses, struct sw_error *err)
 {
 	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
+	sw_automsg Pb__HttpListReply *routes = NULL;
 
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
 		waiting->has_running_tasks |= wait_scope_includes(scope, s) &&
 					      wait_scope_judge(scope, s).condition.n_live > 0;
-	project_print_notices(waiting->out, scope->watch);
+	aftermath_warn_about_tasks(waiting, scope->watch);
+	kills_report_wait(waiting, scope, stack_id);
 	if (scope->overtaken != NULL)
 		return sw_fail(err, SW_EPRECOND, "%s", scope->overtaken);
 	if (wait_report(waiting->out, scope, err) != 0)
-		return lost_routes_explain_failure(waiting, scope, stack_id, err);
-	if (lost_routes_check(waiting, scope, stack_id, err) != 0 ||
-	    aftermath_report(waiting, scope->watch, stack_id, scope->service_id, prints_addresses,
-			     err) != 0)
+		return routes_explain_failure(waiting, scope, stack_id, err);
+	if (routes_await(waiting, scope, stack_id, &routes, err) != 0 ||
+	    aftermath_report(waiting, scope->watch, stack_id, scope->service_id,
+			     scope->terms.command_start_ms, prints_addresses, err) != 0)
 		return err->code;
-	/* A route does not answer yet when its program has only just started. */
-	if (scope->terms.start_is_enough)
-		return 0;
-	return wait_for_routes(waiting, stack_id, scope->service_id, &scope->watch->services, err);
+	if (routes != NULL && !scope->terms.start_is_enough)
+		http_report_routes(waiting, &scope->watch->services, routes);
+	return 0;
 }
 
 static int wait_for_services(struct waiting *waiting, uint64_t stack_id, uint64_t service_id,
@@ -287,20 +321,24 @@ static int wait_for_services(struct waiting *waiting, uint64_t stack_id, uint64_
 		/* A stack's rollback deploys an old spec, so each service gets an ordinary update. */
 		.scope = {.watch = &w.watch,
 			  .terms = {.wants_rollback = rollback_requested && stack_id == 0,
-				    .is_of_stack = stack_id != 0,
+				    .is_of_stack = stack_id != 0 && !waiting->is_outside_releases,
 				    .start_is_enough = is_up && dialect()->start_is_enough,
 				    .fails_on_unhealthy = dialect()->fails_on_unhealthy},
 			  .excuses_jobs = rollback_requested && stack_id != 0,
 			  .has_replaced_data = waiting->has_replaced_data,
+			  .keeps_specs = waiting->keeps_specs,
+			  .awaits_moves = waiting->moves_tasks,
 			  .service_id = service_id,
 			  .names = waiting->deployed_services},
 		.all_printed = SW_BUF_INIT(64 << 20),
+		.shows_only_own = waiting->is_outside_releases,
 		.stdout_is_terminal = isatty(waiting->out->out_fd) == 1,
 		.quiet = waiting->out->is_quiet || dialect()->has_compose_streams};
 	int rc = read_monitor_override(&w.scope.terms.monitor_ms, err)
 			 ?: wait_run_watch(waiting, &w.watch, &request, WAIT_DEFAULT_TIMEOUT_MS,
 					   err);
 
+	waiting->removes_tasks |= w.may_miss_kill;
 	if (rc == 0 && w.watch.was_interrupted)
 		fprintf(waiting->out->err, "Interrupted. The change continues in the background; "
 					   "check its progress with: swarmctl service ls\n");
@@ -366,6 +404,8 @@ int wait_until_removed(struct waiting *waiting, Pb__Kind kind, uint64_t id, cons
 	rc = wait_run_watch(waiting, &r.watch, &request, WAIT_DEFAULT_TIMEOUT_MS, err);
 	if (rc == 0 && r.watch.has_timed_out)
 		rc = sw_fail(err, SW_ETIMEOUT, "%s is still being removed", name);
+	if (rc == 0 && r.watch.is_over)
+		kills_report_removed(waiting, request.stack_id, request.service_id);
 	watch_fini(&r.watch);
 	return rc;
 }

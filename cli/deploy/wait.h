@@ -22,6 +22,8 @@ int wait_run_watch(struct waiting *waiting, struct watch *w, const Pb__WatchRequ
  * service, an update or a job fails, or if another command overtakes the change (wait_scope.h). A paused or rolled-back update also sets the command's exit
  * status to EXIT_PAUSED or EXIT_ROLLED_BACK.
  *
+ * The wait then judges the routes (wait_routes.h), and reports containers that had to be killed.
+ *
  * Progress is redrawn in place on a terminal, printed line by line elsewhere, and suppressed by
  * --quiet. After a failure or a timeout, the function explains why tasks are not running.
  */
@@ -32,7 +34,7 @@ int wait_until_up(struct waiting *waiting, uint64_t stack_id, struct sw_error *e
 /** The last step of those two, for a caller that has run a watch of its own until the wait ended. */
 int wait_conclude(struct waiting *waiting, const struct wait_scope *scope, uint64_t stack_id,
 		  bool prints_addresses, struct sw_error *err) SW_MUST_CHECK;
-/** Waits until the node has no running tasks. Used by `node update --availability drain --wait`. */
+/** Waits until the node has no running tasks, and until those that other nodes have taken over run. */
 int wait_until_drained(struct waiting *waiting, const char *node_ref,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the stack or service no longer exists. `name` is used only in error messages. */

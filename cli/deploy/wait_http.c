@@ -1,8 +1,9 @@
 #include "cli/deploy/wait_http.h"
 
-#include "base/clock.h"
+#include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/deploy/wait_routes.h"
 #include "cli/output/addresses.h"
 #include "proto/condition/legacy.h"
 #include "proto/http_status.h"
@@ -12,7 +13,7 @@
 #include <stdio.h>
 #include <strings.h>
 
-enum { WAIT_MS = 15000, ADDRESSES_MAX = 20, WARNINGS_MAX = 5 };
+enum { ADDRESSES_MAX = 20, WARNINGS_MAX = 5, CAUSES_MAX = 3, CAUSES_MAX_BYTES = 4096 };
 
 static bool enables_traefik(Pb__KeyValue *const *labels, size_t n)
 {
@@ -28,16 +29,6 @@ bool spec_may_have_routes(const Pb__ServiceSpec *spec)
 
 	return spec->n_http > 0 || enables_traefik(spec->labels, spec->n_labels) ||
 	       (c != NULL && enables_traefik(c->labels, c->n_labels));
-}
-
-static bool may_have_routes(const struct ordered_map *services)
-{
-	struct ordered_map_iter it = ordered_map_begin(services);
-
-	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
-		if (spec_may_have_routes(s->spec))
-			return true;
-	return false;
 }
 
 /* The tasks' own states already tell of tasks that don't run or don't listen. */
@@ -74,63 +65,81 @@ void warn_about_http_nodes(const struct reporter *out, const Pb__HttpListReply *
 	warn_about_dead_ends(out, list);
 }
 
+char *http_describe_silence(const Pb__HttpListReply *list, const Pb__HttpAddress *a)
+{
+	struct sw_buf text = SW_BUF_INIT(CAUSES_MAX_BYTES);
+	size_t n = 0;
+
+	for (; n < a->n_dead_ends && n < CAUSES_MAX; n++)
+		sw_buf_addf(&text, "%s%s", n > 0 ? "; " : "", a->dead_ends[n]);
+	/* If the way ends at the tasks, what is wrong with a node is beside the point. */
+	for (size_t i = 0; a->n_dead_ends == 0 && i < list->n_nodes; i++) {
+		const Pb__HttpNode *node = list->nodes[i];
+
+		if (*node->problem != 0 && n++ < CAUSES_MAX)
+			sw_buf_addf(&text, "%son %s, %s", n > 1 ? "; " : "", node->name,
+				    node->problem);
+	}
+	if (n == 0)
+		sw_buf_add_str(&text, "no proxy reaches a task");
+	return sw_buf_take(&text);
+}
+
+static void print_address(FILE *f, const Pb__HttpListReply *list, const Pb__HttpAddress *a)
+{
+	bool lacks_certificate =
+		a->secure && (a->certificate == NULL || a->certificate->not_after_ms == 0);
+
+	fprintf(f, "%s: %s%s%s", a->service, a->url, *a->redirect != 0 ? " → " : "", a->redirect);
+	if (list->is_probed && *a->answers_on == 0) {
+		sw_autofree char *cause = http_describe_silence(list, a);
+
+		fprintf(f, " (does not answer: %s)", cause);
+	} else if (lacks_certificate) {
+		fputs(" (no certificate yet: see \"swarmctl http ls\")", f);
+	}
+	fputc('\n', f);
+}
+
 static void print_addresses(const struct reporter *out, const struct ordered_map *services,
 			    const Pb__HttpListReply *list)
 {
-	for (size_t i = 0; i < list->n_addresses && i < ADDRESSES_MAX; i++) {
-		const Pb__HttpAddress *a = list->addresses[i];
-		bool lacks_certificate =
-			a->secure && (a->certificate == NULL || a->certificate->not_after_ms == 0);
-
-		if (addresses_omit(out, services, a->service))
-			continue;
-		fprintf(reporter_progress(out), "%s: %s%s%s%s\n", a->service, a->url,
-			*a->redirect != 0 ? " → " : "", a->redirect,
-			lacks_certificate ? " (no certificate yet: see \"swarmctl http ls\")" : "");
-	}
+	for (size_t i = 0; i < list->n_addresses && i < ADDRESSES_MAX; i++)
+		if (!addresses_omit(out, services, list->addresses[i]->service))
+			print_address(reporter_progress(out), list, list->addresses[i]);
 	if (list->n_addresses > ADDRESSES_MAX)
 		fprintf(reporter_progress(out), "and %zu more: see \"swarmctl http ls\"\n",
 			list->n_addresses - ADDRESSES_MAX);
 	fflush(out->out);
 }
 
-static void report_routes(const struct reporter *out, const struct ordered_map *services,
-			  const Pb__HttpListReply *list)
+/* A node that is down is no news about a route, and neither is anything about an old route. */
+static void warn_about_new_routes(struct waiting *waiting, const Pb__HttpListReply *list)
 {
-	warn_about_http_nodes(out, list);
-	if (!out->is_quiet)
-		print_addresses(out, services, list);
+	sw_autofree Pb__HttpAddress **addresses =
+		sw_new_n(Pb__HttpAddress *, list->n_addresses + 1);
+	sw_autofree Pb__HttpNode **nodes = sw_new_n(Pb__HttpNode *, list->n_nodes + 1);
+	Pb__HttpListReply news = {.addresses = addresses, .nodes = nodes};
+
+	for (size_t i = 0; i < list->n_addresses; i++)
+		if (route_is_new(waiting, list->addresses[i]))
+			addresses[news.n_addresses++] = list->addresses[i];
+	for (size_t i = 0; news.n_addresses > 0 && i < list->n_nodes; i++) {
+		Pb__HttpNode *node = list->nodes[i];
+		sw_autofree char *subject = sw_asprintf("%s: %s", node->name, node->problem);
+
+		/* One that works stays in the list, which tells whether any does. */
+		if (*node->problem == 0 ||
+		    (!http_problem_is_absence(node->problem) && waiting_is_news(waiting, subject)))
+			nodes[news.n_nodes++] = node;
+	}
+	warn_about_http_nodes(waiting->out, &news);
 }
 
-int wait_for_routes(struct waiting *waiting, uint64_t stack_id, uint64_t service_id,
-		    const struct ordered_map *services, struct sw_error *err)
+void http_report_routes(struct waiting *waiting, const struct ordered_map *services,
+			const Pb__HttpListReply *list)
 {
-	Pb__HttpListRequest request = PB__HTTP_LIST_REQUEST__INIT;
-	struct sw_backoff backoff = {.first_ms = 10, .max_ms = 250};
-	uint64_t deadline_ms = sw_mono_ms() + WAIT_MS;
-
-	if (!may_have_routes(services))
-		return 0;
-	const struct facts *facts = stack_id != 0 ? waiting_find_facts(waiting, FACT_ROUTES) : NULL;
-
-	if (facts != NULL && facts->routes != NULL && !facts->routes->pending) {
-		report_routes(waiting->out, services, facts->routes);
-		return 0;
-	}
-	request.stack_id = stack_id;
-	request.service_id = service_id;
-	for (;; client_backoff_sleep(&backoff)) {
-		sw_automsg Pb__HttpListReply *list = NULL;
-		int rc = client_call(waiting->client, METHOD_HttpList, &request.base, &list, err);
-
-		if (rc == SW_EUNSUPP)
-			return 0; /* a manager of release 0.1 serves no routes */
-		if (rc != 0)
-			return sw_wrap(err,
-				       "the tasks are running, but their routes can't be checked");
-		if (list->pending && sw_mono_ms() < deadline_ms)
-			continue;
-		report_routes(waiting->out, services, list);
-		return 0;
-	}
+	warn_about_new_routes(waiting, list);
+	if (!waiting->out->is_quiet)
+		print_addresses(waiting->out, services, list);
 }

@@ -5,11 +5,13 @@
 #include "cli/client/waiting.h"
 
 /**
- * Waits until the nodes know the routes of the stack or service, and prints the addresses. It does
- * not wait for certificates, because DNS may be set up later. `services` holds Pb__Service objects.
+ * Prints the addresses, and says of each that does not answer why. Warns about the nodes on which a new
+ * route does not answer. `services` holds Pb__Service objects.
  */
-int wait_for_routes(struct waiting *waiting, uint64_t stack_id, uint64_t service_id,
-		    const struct ordered_map *services, struct sw_error *err) SW_MUST_CHECK;
+void http_report_routes(struct waiting *waiting, const struct ordered_map *services,
+			const Pb__HttpListReply *list);
+/** Says why a route answers on no node. The caller frees the result. */
+char *http_describe_silence(const Pb__HttpListReply *list, const Pb__HttpAddress *a);
 /** Warns about the nodes that should answer, but don't. */
 void warn_about_http_nodes(const struct reporter *out, const Pb__HttpListReply *list);
 /** Whether the service has routes, or labels that may ask for some. */

@@ -358,9 +358,15 @@ int wait_report(const struct reporter *out, const struct wait_scope *scope, stru
 	if (n > 0 && scope->terms.is_of_stack && !scope->excuses_jobs)
 		print_partial_release(out, scope);
 	it = ordered_map_begin(services);
-	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
-		if (!wait_scope_includes(scope, s) || (n == 0 && !wait_scope_depends_on(scope, s)))
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
+		/* A service that the command has left alone matters only as the cause of a failure. */
+		bool is_worth_a_word = wait_scope_includes(scope, s)
+					       ? n == 0 && !wait_scope_depends_on(scope, s)
+					       : n > 0;
+
+		if (is_worth_a_word)
 			warn_about_bystander(out, scope, s);
+	}
 	for (size_t i = 0; scope->terms.fails_on_unhealthy && i < n; i++)
 		if (blame_container(scope, &unfinished[i].condition.failure, err) != 0)
 			return err->code;

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/condition/legacy.h"
+#include "proto/grace_period.h"
 
 struct known_service {
 	char *name;
@@ -65,7 +66,23 @@ static struct progress judge_alone(const struct wait_scope *scope, const Pb__Ser
 {
 	sw_auto(task_list) struct task_list tasks = watch_tasks_of(scope->watch, s->id);
 
-	return progress_of(s, &tasks, terms, scope->now_ms);
+	if (!scope->keeps_specs)
+		return progress_of(s, &tasks, terms, scope->now_ms);
+	/* An update that was paused before says nothing about the tasks that start now. */
+	Pb__Service unpaused = *s;
+
+	if (service_update_is_paused(s))
+		unpaused.update = NULL;
+	struct progress p = progress_of(&unpaused, &tasks, terms, scope->now_ms);
+	const struct finding *failure = &p.condition.failure;
+
+	p.condition.service = s;
+	if (failure->is_present && failure->kind == FINDING_GAVE_UP &&
+	    failure->since_ms < terms->command_start_ms) {
+		p.condition.failure = (struct finding){0};
+		p.condition.has_converged = true;
+	}
+	return p;
 }
 
 /*
@@ -109,6 +126,16 @@ static bool has_running_service(const struct wait_scope *scope)
 	return false;
 }
 
+static bool has_moving_task(const struct wait_scope *scope, const Pb__Service *s)
+{
+	sw_auto(task_list) struct task_list tasks = watch_tasks_of(scope->watch, s->id);
+
+	for (size_t i = 0; i < tasks.n; i++)
+		if (tasks.items[i]->moving && task_counts_as_replica(tasks.items[i]))
+			return true;
+	return false;
+}
+
 struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s)
 {
 	enum { CHAIN_MAX = 100 };
@@ -118,6 +145,8 @@ struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Servi
 	if (p.has_no_place && scope->terms.is_of_stack && !scope->has_replaced_data &&
 	    has_running_service(scope))
 		p.condition.has_converged = true;
+	if (scope->awaits_moves && has_moving_task(scope, s))
+		p.condition.has_converged = false;
 	if (scope->terms.start_is_enough && p.condition.has_converged)
 		await_dependencies(scope, &p);
 	of_blocker.start_is_enough = false; /* or else nothing would be waiting for it */
@@ -137,6 +166,28 @@ struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Servi
 	return p;
 }
 
+bool wait_scope_awaits_stop(const struct wait_scope *scope, const Pb__Service *s)
+{
+	/* A node lets connections end before it sends the signal. One that is down never reports. */
+	enum { MARGIN_MS = 10000 };
+	sw_auto(task_list) struct task_list tasks = watch_tasks_of(scope->watch, s->id);
+	const Pb__ServiceSpec *former = s->prev_spec ?: s->spec;
+	uint64_t limit_ms = grace_period_in_update_ms(former->task, s->spec->task) + MARGIN_MS;
+
+	/* The tasks that a promotion leaves behind are on a node that is lost. */
+	if (scope->keeps_specs && !scope->awaits_moves)
+		return false;
+	for (size_t i = 0; i < tasks.n; i++) {
+		const Pb__Task *t = tasks.items[i];
+		bool is_stopping = task_phase(t) == PHASE_STOPPING && task_has_run(t);
+
+		if (is_stopping && t->updated_ms >= scope->terms.command_start_ms &&
+		    scope->now_ms - t->updated_ms < (int64_t)limit_ms)
+			return true;
+	}
+	return false;
+}
+
 bool wait_scope_is_pending(struct wait_scope *scope, uint64_t service_id)
 {
 	struct known_service *known =
@@ -149,8 +200,10 @@ bool wait_scope_is_pending(struct wait_scope *scope, uint64_t service_id)
 		scope->overtaken = sw_asprintf(
 			"another command has %s service %s before this change converged", verb,
 			known->name);
-	if (s == NULL || !wait_scope_includes(scope, s))
+	if (s == NULL)
 		return false;
+	if (!wait_scope_includes(scope, s)) /* but it may be an orphan that the command removes */
+		return s->removing && !s->one_off && wait_scope_awaits_stop(scope, s);
 	struct progress p = wait_scope_judge(scope, s);
 
 	if (known != NULL)
@@ -160,7 +213,10 @@ bool wait_scope_is_pending(struct wait_scope *scope, uint64_t service_id)
 	    (p.condition.findings[FINDING_CRASH_LOOP].is_present ||
 	     s->block != PB__BLOCK__BLOCK_NONE))
 		return false;
-	return !p.condition.has_converged && !p.condition.failure.is_present;
+	if (p.condition.failure.is_present)
+		return false;
+	/* Only the end of an old task shows whether it had to be killed. */
+	return !p.condition.has_converged || wait_scope_awaits_stop(scope, s);
 }
 
 /* A stack may have no services at all. But a wait for named ones has not succeeded if it sees none. */

@@ -18,6 +18,8 @@ struct wait_scope {
 	/* It has rolled a stack back. An old migration may well reject the newer data. */
 	bool excuses_jobs;
 	bool has_replaced_data; /* so a rollback would not take the change back */
+	bool keeps_specs; /* it only moves or restarts tasks, so an earlier failure is not its own */
+	bool awaits_moves; /* it has had tasks marked as `moving` */
 
 	struct sw_strmap name_set; /* the same as `names` */
 	struct ordered_map known;  /* the command's own services in the first snapshot, by ID */
@@ -38,6 +40,8 @@ bool wait_scope_includes(const struct wait_scope *scope, const Pb__Service *s);
 bool wait_scope_depends_on(const struct wait_scope *scope, const Pb__Service *s);
 /** Judges any service of the watch. The result lasts until the watch's next change. */
 struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s);
+/** Whether a task that the command has told to stop is still within its grace period. */
+bool wait_scope_awaits_stop(const struct wait_scope *scope, const Pb__Service *s);
 /**
  * Whether the command has yet to wait for the service, which may be gone. Sets `overtaken` if a
  * later command has undone the change.

@@ -3,8 +3,10 @@
 #include "base/buf.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "cli/output/addresses.h"
 #include "proto/condition/problems.h"
+#include "proto/condition/task.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
 
@@ -52,7 +54,7 @@ static int read_answers(struct client *c, uint64_t subject_id, bool needs_nodes,
 	return client_read_all(c, reads, n, err);
 }
 
-static void warn_about_problem(const struct reporter *out, const Pb__Problem *p)
+static void warn_about_problem(struct waiting *waiting, const Pb__Problem *p)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(WARNING_MAX_BYTES);
 
@@ -61,10 +63,33 @@ static void warn_about_problem(const struct reporter *out, const Pb__Problem *p)
 		sw_buf_addf(&text, "\n  %s", p->details[i]);
 	if (*p->command != 0)
 		sw_buf_addf(&text, "\n  Next step: %s", p->command);
-	reporter_warn(out, "%s", sw_buf_str(&text));
+	waiting_warn(waiting, "%s", sw_buf_str(&text));
 }
 
-static void warn_about_problems(const struct reporter *out, const Pb__ExplainReply *explanation)
+static bool was_known_before(const struct waiting *waiting, const Pb__Problem *p)
+{
+	const Pb__ExplainReply *before = waiting->problems_before;
+
+	for (size_t i = 0; before != NULL && i < before->n_problems; i++)
+		if (before->problems[i]->key == p->key &&
+		    sw_streq(before->problems[i]->code, p->code))
+			return true;
+	return false;
+}
+
+/* A problem that has lasted for a while has a beginning, if only that of its alert. */
+static bool has_come_with_change(const struct waiting *waiting, const struct watch *observed,
+				 const Pb__Problem *p, int64_t began_ms)
+{
+	const Pb__Service *s = watch_service(observed, p->service_id);
+
+	if (s != NULL && !waiting_has_changed(waiting, s->spec->name))
+		return false;
+	return (p->since_ms == 0 || p->since_ms >= began_ms) && !was_known_before(waiting, p);
+}
+
+static void warn_about_problems(struct waiting *waiting, const struct watch *observed,
+				const Pb__ExplainReply *explanation, int64_t began_ms)
 {
 	size_t n = 0;
 
@@ -72,16 +97,18 @@ static void warn_about_problems(const struct reporter *out, const Pb__ExplainRep
 		const Pb__Problem *p = explanation->problems[i];
 		const struct problem_row *row = problem_find_row(p->code);
 
-		if ((row == NULL || !row->is_told_by_deploy) && n++ < WARNINGS_MAX)
-			warn_about_problem(out, p);
+		if (row != NULL && row->is_told_by_deploy)
+			continue;
+		if (has_come_with_change(waiting, observed, p, began_ms) && n++ < WARNINGS_MAX)
+			warn_about_problem(waiting, p);
 	}
 	if (n > WARNINGS_MAX)
-		reporter_warn(out, "there are %zu more problems: see \"swarmctl status\"",
-			      n - WARNINGS_MAX);
+		waiting_warn(waiting, "there are %zu more problems: see \"swarmctl status\"",
+			     n - WARNINGS_MAX);
 }
 
 /* A manager before release 0.5 lists no problems, so this one is looked for here. */
-static void warn_about_kept_ports(const struct reporter *out, const struct ordered_map *services,
+static void warn_about_kept_ports(struct waiting *waiting, const struct ordered_map *services,
 				  const struct object_list *nodes)
 {
 	size_t n_kept = 0;
@@ -94,20 +121,44 @@ static void warn_about_kept_ports(const struct reporter *out, const struct order
 			const Pb__Service *s =
 				ordered_map_get(services, ordered_map_id_key(kept->service_id));
 
-			if (s == NULL || n_kept++ >= WARNINGS_MAX)
+			if (s == NULL || !waiting_has_changed(waiting, s->spec->name) ||
+			    n_kept++ >= WARNINGS_MAX)
 				continue;
 			sw_autofree char *text = kept_port_describe(kept, d->hostname);
 
-			reporter_warn(out, "service %s: %s", s->spec->name, text);
+			waiting_warn(waiting, "service %s: %s", s->spec->name, text);
 		}
 	}
 	if (n_kept > WARNINGS_MAX)
-		reporter_warn(out, "programs on the hosts keep %zu more ports",
-			      n_kept - WARNINGS_MAX);
+		waiting_warn(waiting, "programs on the hosts keep %zu more ports",
+			     n_kept - WARNINGS_MAX);
+}
+
+void aftermath_warn_about_tasks(struct waiting *waiting, const struct watch *observed)
+{
+	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
+
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
+		const Pb__Service *s = watch_service(observed, t->service_id);
+
+		if (s == NULL || !waiting_has_changed(waiting, s->spec->name) ||
+		    (task_has_ended(t) && t->revision_id != s->revision_id))
+			continue;
+		/* A route's port is judged with the route. The task may still name a former one. */
+		const char *closed_port = s->spec->n_http == 0 ? task_closed_port(t) : NULL;
+		const char *notice = closed_port ?: task_notice(t);
+
+		if (notice == NULL || !waiting_is_news(waiting, notice))
+			continue;
+		sw_autofree char *name = task_short_name(t, s);
+
+		reporter_warn(waiting->out, "%s: %s", name, notice);
+	}
 }
 
 int aftermath_report(struct waiting *waiting, const struct watch *observed, uint64_t stack_id,
-		     uint64_t service_id, bool prints_addresses, struct sw_error *err)
+		     uint64_t service_id, int64_t began_ms, bool prints_addresses,
+		     struct sw_error *err)
 {
 	const struct facts *node_facts = waiting_find_facts(waiting, FACT_NODES);
 	const struct facts *problem_facts = waiting_find_facts(waiting, FACT_PROBLEMS);
@@ -128,9 +179,9 @@ int aftermath_report(struct waiting *waiting, const struct watch *observed, uint
 	const struct object_list *nodes = node_facts != NULL ? &node_facts->nodes : &read.nodes;
 
 	if (lists_problems)
-		warn_about_problems(waiting->out, explanation);
+		warn_about_problems(waiting, observed, explanation, began_ms);
 	else
-		warn_about_kept_ports(waiting->out, &observed->services, nodes);
+		warn_about_kept_ports(waiting, &observed->services, nodes);
 	if (prints_addresses)
 		addresses_print(waiting->out, observed, nodes);
 	return 0;

@@ -156,10 +156,10 @@ int claim_stack(struct sending *s, struct sw_error *err)
 	if (verdict == IDENTITY_SIMILAR) {
 		sw_autofree char *checkout = describe_checkout(known);
 
-		reporter_warn(
-			s->out,
-			"this is taken for a copy of the project %s in %s, whose stack and data it "
-			"shares. Another project needs its own name (-p)",
+		/* That is what a new checkout usually is, so this is no warning. */
+		fprintf(s->out->err,
+			"This is taken for a copy of the project %s in %s, whose stack and data it "
+			"shares. Another project needs its own name (-p).\n",
 			s->stack->name, checkout);
 	}
 	if (rc != 0 || !format_has(s->cluster->format_version, FEATURE_PROJECT_IDENTITIES))

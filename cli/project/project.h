@@ -61,8 +61,6 @@ int project_check_claim(struct client *c, struct reporter *out, const struct com
 int project_describe_rollback(struct client *c, struct reporter *out,
 			      const Pb__StackApplyReply *reply, bool dry_run,
 			      struct sw_error *err) SW_MUST_CHECK;
-/** Warns about the current tasks that did not get the files as they were sent. */
-void project_print_notices(const struct reporter *out, const struct watch *state);
 /** Returns NULL if the node does not answer, or lacks the path. The caller frees the result. */
 Pb__PathFacts *project_examine_path(struct client *client, uint64_t node_id, const char *path,
 				    struct sw_error *err);

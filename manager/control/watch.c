@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "manager/control/visible.h"
+#include "manager/store/events.h"
 #include "manager/store/selection.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
@@ -30,7 +31,8 @@ struct watch {
 	 */
 	Pb__Kind cursor_kind;
 	uint64_t cursor_id;
-	bool sync_sent; /* the SYNC event has been sent */
+	bool sync_sent;          /* the SYNC event has been sent */
+	uint64_t kills_after_id; /* with `kills_ago_ms`: the events up to this one are too old */
 };
 
 static void watch_free(struct watch *w)
@@ -81,12 +83,26 @@ static uint64_t node_id_of(Pb__Kind kind, const struct store_object *object)
 	return kind == PB__KIND__KIND_NODE ? object->id : 0;
 }
 
+static bool wants_only_kills(const Pb__WatchRequest *r, Pb__Kind kind)
+{
+	return kind == PB__KIND__KIND_EVENT && r->kills_ago_ms != 0 && !is_kind_watched(r, kind);
+}
+
+/* The event names its service and stack itself, because they may be gone. */
+static bool is_watched_kill(const Pb__WatchRequest *r, const Pb__Event *e)
+{
+	return e->service_id != 0 && (r->service_id == 0 || e->service_id == r->service_id) &&
+	       (r->stack_id == 0 || e->stack_id == r->stack_id);
+}
+
 static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_object *object)
 {
 	const Pb__WatchRequest *r = w->request;
 	uint64_t service_id = service_id_of(kind, object);
 	const Pb__Service *service;
 
+	if (wants_only_kills(r, kind))
+		return is_watched_kill(r, (const Pb__Event *)object);
 	if (!is_kind_watched(r, kind))
 		return false;
 	if (kind == PB__KIND__KIND_EVENT && object->created_ms < r->since_ms)
@@ -194,7 +210,11 @@ static void send_snapshot_page(struct watch *w)
 	int n_visited = 0;
 
 	while (w->cursor_kind < STORE_KIND_COUNT) {
-		if (is_kind_watched(w->request, w->cursor_kind) &&
+		bool has_kills = wants_only_kills(w->request, w->cursor_kind);
+
+		if (has_kills && w->cursor_id < w->kills_after_id)
+			w->cursor_id = w->kills_after_id;
+		if ((has_kills || is_kind_watched(w->request, w->cursor_kind)) &&
 		    !send_rest_of_kind(w, &n_visited))
 			break;
 		w->cursor_kind++;
@@ -234,6 +254,10 @@ void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	w->control = c;
 	w->stream = s;
 	w->request = msg_clone_of(Pb__WatchRequest, (const Pb__WatchRequest *)m);
+	int64_t now_ms = c->env.proposer.wall_ms(c->env.proposer.arg);
+
+	if (w->request->kills_ago_ms < (uint64_t)now_ms)
+		w->kills_after_id = events_id_before(now_ms - (int64_t)w->request->kills_ago_ms);
 	sw_list_append(&c->watch_streams, &w->link);
 	rpc_stream_set_ops(s, &watch_ops, w);
 	w->cursor_kind = w->request->snapshot ? PB__KIND__KIND_CLUSTER : STORE_KIND_COUNT;

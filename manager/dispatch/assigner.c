@@ -15,6 +15,7 @@
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/format_version.h"
+#include "proto/grace_period.h"
 #include "proto/http_route.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
@@ -200,6 +201,18 @@ static bool announces_pending_stop(const struct store *store, const Pb__Task *t)
 
 	return r != NULL && r->task != NULL && r->task->container != NULL &&
 	       r->task->container->n_mounts > 0;
+}
+
+/* Returns the service's grace period if the task is to stop, and its own is shorter. Otherwise 0. */
+static uint64_t find_raised_grace_ms(const struct store *store, const Pb__Service *service,
+				     const Pb__Task *t)
+{
+	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || t->revision_id == service->revision_id)
+		return 0;
+	const Pb__Revision *r = store_revision(store, t->revision_id);
+	uint64_t present_ms = grace_period_ms(service->spec->task);
+
+	return r != NULL && present_ms > grace_period_ms(r->task) ? present_ms : 0;
 }
 
 static Pb__TaskState desired_state_for_agent(const Pb__Task *t)
@@ -643,6 +656,7 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	assignment->format_version = format_version_of_cluster(store_cluster(store));
 	if (service != NULL) {
 		msg_set_str(&assignment->service_name, service->spec->name);
+		assignment->stop_grace_ms = find_raised_grace_ms(store, service, t);
 		add_route_ports(store_http_site(store, service->id), assignment);
 		add_awaited_ports(store, service, t, assignment);
 		add_known_data(store, service, t, assignment);

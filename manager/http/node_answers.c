@@ -11,7 +11,7 @@ char *node_answers_find_problem(const struct store *store, const Pb__Node *n)
 	const Pb__NodeDescription *d = n->description;
 
 	if (d == NULL || n->state != PB__NODE_STATE__NODE_READY)
-		return sw_strdup("it is down");
+		return sw_strdup(HTTP_DOWN_TEXT);
 	if (node_http_fault(d) != NULL || !d->serves_http)
 		return sw_strdup(node_http_fault(d) ?: HTTP_OFF_TEXT);
 	if (*d->wireguard_key == 0 && http_settings(store_cluster(store))->encrypt_ingress)

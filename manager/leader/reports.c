@@ -11,6 +11,7 @@
 #include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
 #include "proto/format_features.h"
+#include "proto/grace_period.h"
 #include "proto/msg.h"
 
 struct report { /* either `status` or `description` is set */
@@ -229,6 +230,51 @@ static void apply_memory_kill(struct store_tx *tx, const Pb__Task *old, const Pb
 				      : plausible_time_ms(tx, t, s->out_of_memory_ms);
 }
 
+static bool has_kill_event(const struct store_tx *tx, uint64_t service_id)
+{
+	struct store_change c;
+
+	for (struct store_iter it = {0}; store_tx_next_change(tx, PB__KIND__KIND_EVENT, &it, &c);)
+		if (c.new != NULL && ((const Pb__Event *)c.new)->service_id == service_id)
+			return true;
+	return false;
+}
+
+/*
+ * The task may be removed in this very pass, so the event is not left to events_record_changes. One
+ * stands for all replicas that are killed together, which could otherwise fill the log.
+ */
+static void add_kill_event(struct store_tx *tx, const Pb__Task *t)
+{
+	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
+	struct sw_rand rand;
+
+	if (service == NULL || has_kill_event(tx, service->id))
+		return;
+	sw_autofree char *name = task_short_name(t, service);
+	sw_autofree char *message = grace_describe_kill(t->killed_after_ms);
+
+	sw_rand_init(&rand, t->id);
+	events_add(tx, &rand,
+		   &(struct event){"task", "kill", t->id, name, message, .killed_in = service});
+}
+
+/* The time is the node's, and only tells one kill from the next. A restarted agent reports none. */
+static void apply_grace_kill(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+{
+	bool is_new_kill = s->killed_ms != old->killed_ms;
+
+	if (s->killed_ms == 0 || (!is_new_kill && s->killed_after_ms == old->killed_after_ms) ||
+	    !store_has_feature(store_tx_get_store(tx), FEATURE_GRACE_KILLS))
+		return;
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
+
+	t->killed_ms = s->killed_ms;
+	t->killed_after_ms = s->killed_after_ms;
+	if (is_new_kill && t->killed_after_ms != 0)
+		add_kill_event(tx, t);
+}
+
 /* A node can only choose a name that looks like an ID, and only once for each of its tasks. */
 static void apply_hostname(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
 {
@@ -273,6 +319,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	apply_pause(tx, old, s);
 	apply_exits(tx, old, s);
 	apply_memory_kill(tx, old, s);
+	apply_grace_kill(tx, old, s);
 	apply_hostname(tx, old, s);
 	if (s->state < old->state)
 		return;

@@ -16,9 +16,10 @@
 #include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
 #include "proto/condition/task.h"
+#include "proto/grace_period.h"
 #include "proto/service_state.h"
 
-enum { STOP_MARGIN_MS = 60 * 1000, KILL_MARGIN_MS = 3000, DEFAULT_STOP_GRACE_MS = 10 * 1000 };
+enum { STOP_MARGIN_MS = 60 * 1000, KILL_MARGIN_MS = 3000 };
 
 const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *s,
 			       bool want_current)
@@ -72,11 +73,10 @@ static const Pb__Task *last_dead_task(const struct service_view *v, const struct
 static int64_t stop_grace_ms(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Revision *r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
-	const Pb__ContainerSpec *c = r != NULL && r->task != NULL ? r->task->container : NULL;
+	const Pb__Service *s = store_tx_get(v->tx, PB__KIND__KIND_SERVICE, t->service_id);
+	const Pb__TaskSpec *own = r != NULL ? r->task : NULL;
 
-	if (c != NULL && c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS)
-		return (int64_t)c->stop_grace_ms;
-	return DEFAULT_STOP_GRACE_MS;
+	return (int64_t)grace_period_in_update_ms(own, s != NULL ? s->spec->task : own);
 }
 
 bool task_is_stopping(struct service_view *v, const Pb__Task *t)

@@ -219,6 +219,11 @@ static uint64_t lowest_new_id(const struct store_tx *tx)
 	return low + 1;
 }
 
+uint64_t events_id_before(int64_t time_ms)
+{
+	return time_ms > 0 ? ((uint64_t)time_ms << ID_RANDOM_BITS) - 1 : 0;
+}
+
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event)
 {
 	Pb__Event *e = sw_new(Pb__Event);
@@ -237,6 +242,10 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
 	msg_set_str(&e->name, event->name);
 	msg_set_str(&e->message, message);
 	event_add_attributes(e, event->old, event->new);
+	if (event->killed_in != NULL) {
+		e->service_id = event->killed_in->id;
+		e->stack_id = event->killed_in->stack_id;
+	}
 	if (!sw_is_empty(event->code))
 		msg_kv_set(&e->attributes, &e->n_attributes, EVENT_CODE_ATTRIBUTE, event->code);
 	store_tx_create(tx, PB__KIND__KIND_EVENT, e);
@@ -387,7 +396,7 @@ int events_validate_name(const char *name, struct sw_error *err)
 			 "promote demote diverged"},
 		{"stack", "create remove update"},
 		{"service", "create remove update"},
-		{"task", "fail reject unhealthy reset exit"},
+		{"task", "fail reject unhealthy reset exit kill"},
 		{"network", "create remove"},
 		{"secret", "create remove"},
 		{"config", "create remove"},

@@ -22,8 +22,11 @@ struct event {
 	 * the event's attributes, such as "replicas.new".
 	 */
 	const struct store_object *old, *new;
-	const char *code; /* of an alert's problem; may be NULL or empty */
+	const char *code;             /* of an alert's problem; may be NULL or empty */
+	const Pb__Service *killed_in; /* the service of a task that had to be killed, or NULL */
 };
+/** Events' IDs grow with time. Returns an ID below those of all events from this time onward. */
+uint64_t events_id_before(int64_t time_ms);
 /** Adds one event. Use this for events that events_record_changes does not add by itself. */
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event);
 /**

@@ -173,6 +173,11 @@ bool http_problem_is_intended(const char *problem)
 	return sw_streq(problem, HTTP_OFF_TEXT);
 }
 
+bool http_problem_is_absence(const char *problem)
+{
+	return sw_streq(problem, HTTP_DOWN_TEXT);
+}
+
 bool site_problem_is_harmless(const char *problem)
 {
 	return sw_ends_with(problem, HTTP_UNCOMPRESSED_TEXT);

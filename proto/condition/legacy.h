@@ -65,6 +65,8 @@ bool wait_needs_data_command(const char *message);
 bool dead_end_is_of_tasks(const char *dead_end);
 /** Whether a node's problem with HTTP is only that its operator has turned that off. */
 bool http_problem_is_intended(const char *problem);
+/** Whether an HttpNode.problem only says that the node is down. */
+bool http_problem_is_absence(const char *problem);
 /** Whether a site is served well despite this problem. */
 bool site_problem_is_harmless(const char *problem);
 /** Whether the event of a service's update is about its number of replicas. */

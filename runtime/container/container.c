@@ -61,6 +61,9 @@ bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd)
 static void mark_exited(struct rt_container *c)
 {
 	rt_record_read_exit(c->dir, &c->record, &c->exit);
+	/* The program may have exited by itself just before the signal was sent. */
+	if (c->has_outlasted_grace && c->exit.code == 128 + SIGKILL)
+		c->exit.killed_after_ms = c->stop_grace_ms;
 	c->state = c->state == RT_REMOVING ? RT_REMOVING : RT_EXITED;
 	c->data.is_frozen = false;
 	c->pid = 0;
@@ -243,10 +246,12 @@ static void container_on_stop_timer(struct sw_timer *t)
 	struct rt_container *c = container_of(t, struct rt_container, stop_timer);
 	struct sw_error ignored;
 
-	if (c->is_killing_leftovers)
+	if (c->is_killing_leftovers) {
 		finish_exit(c);
-	else
-		(void)!rt_kill(c, SIGKILL, &ignored);
+		return;
+	}
+	c->has_outlasted_grace = true;
+	(void)!rt_kill(c, SIGKILL, &ignored);
 }
 
 static struct rt_container *container_new(struct rt *rt, const char *id)
@@ -383,7 +388,8 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 		signal = rt_stop_signal(c);
 	(void)!rt_kill(c, delay_ms == 0 ? SIGKILL : signal, &ignored);
 	rt_thaw(c);
-	sw_timer_set(&c->stop_timer, (uint64_t)delay_ms);
+	c->stop_grace_ms = (uint64_t)delay_ms;
+	sw_timer_set(&c->stop_timer, c->stop_grace_ms);
 }
 
 struct rt_container *rt_find(struct rt *rt, const char *id)

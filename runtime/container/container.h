@@ -34,6 +34,8 @@ struct rt_exit {
 	bool creation_interrupted; /* the agent exited while creating the container */
 	bool ended_by_reboot; /* the host has rebooted, and the program had not finished its work */
 	bool lost_anchor;     /* it was killed because rt_spec.anchor_pid had exited */
+	uint64_t
+		killed_after_ms; /* if not 0, it outlasted this grace period of rt_stop, and was killed */
 	int64_t exited_at_ms; /* wall-clock time of the exit, or 0 if unknown */
 	char reason[200];     /* an explanation for the user; may be empty */
 };

@@ -71,6 +71,8 @@ struct rt_container {
 	int lock_fd;          /* a lock that is taken during creation and inherited by the shim */
 	struct sw_child shim; /* the parent of the container's main process */
 	struct sw_timer stop_timer;  /* sends SIGKILL, or polls for leftover processes */
+	uint64_t stop_grace_ms;      /* what rt_stop has set that timer to */
+	bool has_outlasted_grace;    /* the timer has sent SIGKILL */
 	struct sw_refcount refcount; /* frees the container once the handles above are closed */
 	bool is_killing_leftovers;   /* the shim has exited, but processes are still alive */
 	uint64_t poll_delay_ms;      /* delay until the next check for those processes */

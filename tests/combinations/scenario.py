@@ -190,7 +190,7 @@ class Scenario:
             self.restore(self.snapshots[-1])
         else:
             # Data that is spread over several nodes takes one piece of advice after another.
-            self.try_command("not all of its tasks run.*swarmctl volume (adopt|move|forget)",
+            self.try_command("(?s)swarmctl volume (adopt|move|forget).*timed out waiting",
                              *command, *(["--yes"] if command[1] == "adopt" else []), attended=False)
 
     def attend(self, elapsed):

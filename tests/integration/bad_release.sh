@@ -77,10 +77,15 @@ check "is deployed, but fails the command" fails_with 5 misroute --timeout 3s
 last_said "which says how to go back" "To go back, run: swarmctl stack rollback p"
 closed="othing accepts connections on port 8000; the task listens on port 80"
 check "explain names it" within 10 output_matches "port 8000: n$closed" ctl n1 explain p_web
-check "so does up" output_matches "warning: p_web.1: n$closed" misroute
+check "so does an up that changes nothing" output_matches "http://web.test \(does not answer: n$closed" misroute
 check "and status" within 10 output_matches "N$closed" not ctl n1 status
-check "the route is corrected" release 4 "sleep 2; $serve"
+check "the route is corrected" fails_with 0 release 4 "sleep 2; $serve"
+check "without a warning about the old port" output_is 0 awk '/(warning|does not answer).*8000/ { n++ } END { print n + 0 }' said
 check "and the alert ends" within 20 ctl n1 status
+echo 'services: {web: {x-http: [{host: new.test, port: 8001, certificate: none}]}}' >route.yml
+check "a new route to the wrong port fails" fails_with 1 release 4 "sleep 2; $serve" -f compose.yml -f route.yml --timeout 4s
+last_said "with what explain knows" "http://new.test does not answer: nothing accepts connections on port 8001; the task listens on port 80"
+check "and is taken away" release 4 "sleep 2; $serve" --yes
 
 echo "== after a rollback"
 check "a release fails" fails_with 6 release 5 'exit 3'
@@ -151,5 +156,33 @@ V=3 check "one of the two fails its update" fails_with 6 ctl n1 up -d -f compose
 last_said "up says that the other is new" "^two_a keeps the new version.* run: swarmctl stack rollback two$"
 check "the advice is followed" ctl n1 stack rollback two
 check "which takes it back" output_is 2 ctl n1 exec two_a sh -c "echo \$V"
+
+echo "== a database that is slow to stop"
+mkdir ../slow && cd ../slow || exit
+cat >compose.yml <<'YML'
+services:
+  db:
+    image: busybox
+    command: [sh, -c, "trap 'sleep 2; echo clean $$V >>/data/log; exit 0' TERM; touch /ready; sleep 9999 & wait"]
+    healthcheck: { test: [CMD, test, -e, /ready], interval: 200ms }
+    environment: [V]
+    stop_grace_period: ${GRACE:-1s}
+    volumes: [data:/data]
+volumes: { data: }
+YML
+killed="^warning: slow_db.1 was killed at the end of its grace period of 1 s.* stop_grace_period"
+V=1 check "is deployed" ctl n1 up -d
+V=2 check "an update says that it was killed" output_matches "$killed" ctl n1 up -d
+check "so does its task" output_matches "killed after 1 s \(stop_grace_period\)" ctl n1 service ps --no-trunc slow_db
+check "and an event" output_matches "task kill .* slow_db.1" ctl n1 events --since 10m --until 0s
+check "so does a restart" output_matches "$killed" ctl n1 compose restart --wait
+V=3 GRACE=1m check "the period is raised" fails_with 0 ctl n1 up -d
+check "which kills nothing" output_is 0 awk '/killed/ { n++ } END { print n + 0 }' said
+check "because the old task got the new period" output_is "clean 2" ctl n1 exec slow_db cat /data/log
+V=4 check "the period is lowered" ctl n1 up -d
+check "and the old task kept its own" output_matches "^clean 3" ctl n1 exec slow_db cat /data/log
+check "scaling down says that it was killed" output_matches "$killed" ctl n1 compose scale db=0
+check "it runs again" ctl n1 compose scale db=1
+check "and down says so too" output_matches "$killed" ctl n1 down
 cd /
 finish_test

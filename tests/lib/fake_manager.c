@@ -241,11 +241,11 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	if (canned_take_refusal(&fake->canned, "Watch", &w->refusal))
 		uv_timer_start(&w->timer, watcher_on_timer, 0, 0);
 	event.time_ms = sw_wall_ms();
-	for (size_t i = 0; i < request->n_kinds; i++) {
+	for (size_t i = 0; i < request->n_kinds + (request->kills_ago_ms != 0); i++) {
+		event.kind = i < request->n_kinds ? request->kinds[i] : PB__KIND__KIND_EVENT;
 		event.id = 0;
 		for (ProtobufCMessage *object;
-		     (object = next_object(request->kinds[i], event.id)) != NULL;) {
-			event.kind = request->kinds[i];
+		     (object = next_object(event.kind, event.id)) != NULL;) {
 			event.id = get_id_field(object, "id");
 			event.object.len = msg_pack(object, &event.object.data);
 			if (is_in_scope(object, request->stack_id, request->service_id,

@@ -390,8 +390,11 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 		/* For a stack that does not exist, this command goes on to look for a like name. */
 		bool only_suggests = sw_streq(c->name, "stack services") &&
 				     strstr(r.err, "Nothing found") != NULL;
+		/* A removal has been made by then, and must go on to delete its volumes. */
+		bool only_tells_of_kills =
+			strstr(r.err, "had to be killed: " INJECTED_FAILURE_MESSAGE) != NULL;
 		bool is_optional = sw_strv_has((char **)optional_calls, failed_call) ||
-				   only_suggests ||
+				   only_tells_of_kills || only_suggests ||
 				   only_adds_warnings(manager->failed_method, c->name);
 
 		if (manager->n_calls >= manager->failing_call_number && reported == is_optional) {

@@ -128,7 +128,8 @@ static const struct host_facts *read_facts(const char *request, bool is_in_clust
 					     .listen = ":2000",
 					     .state_dir = temp_dir,
 					     .runtime = "/none",
-					     .peer_port = 2001},
+					     .peer_port = 2001,
+					     .serves_http = true},
 			&facts);
 	return &facts;
 }
@@ -146,8 +147,9 @@ static int bind_port(int type, uint16_t port)
 static void ports_in_use_by_other_programs_are_found(void **state)
 {
 	const int fds[] = {bind_port(SOCK_STREAM, 2000), bind_port(SOCK_STREAM, 2001),
-			   bind_port(SOCK_DGRAM, 4789), bind_port(SOCK_DGRAM, WIREGUARD_PORT),
-			   bind_port(SOCK_STREAM, 2387)};
+			   bind_port(SOCK_DGRAM, 4789),  bind_port(SOCK_DGRAM, WIREGUARD_PORT),
+			   bind_port(SOCK_STREAM, 2387), bind_port(SOCK_STREAM, 80),
+			   bind_port(SOCK_STREAM, 443)};
 	const struct host_facts *facts;
 	pid_t child;
 

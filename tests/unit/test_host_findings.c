@@ -147,6 +147,12 @@ static void ports_in_use_are_reported(void **state)
 	f = good_host();
 	f.ports[HOST_PORT_WIREGUARD] = (struct host_port_status){51820, (char *)"other-vpn"};
 	expect_finding(&f, "ports", WARNING, "encrypted");
+	f = good_host();
+	f.ports[HOST_PORT_HTTP] = (struct host_port_status){80, (char *)"nginx"};
+	expect_finding(&f, "ports", WARNING, "80/tcp is in use by nginx; routes");
+	f = good_host();
+	f.ports[HOST_PORT_HTTPS] = (struct host_port_status){443, (char *)"caddy"};
+	expect_finding(&f, "ports", WARNING, "443/tcp is in use by caddy; routes");
 }
 
 static void the_fallback_port_is_offered_only_if_it_is_free(void **state)

@@ -85,7 +85,7 @@ static struct {
 	unsigned n_connections; /* how many connections each container has had */
 	unsigned n_queued;      /* the length of each container's accept queue */
 	uint64_t last_output_ms;
-	bool compose_rules, has_format_3, has_format_5, is_in_backup;
+	bool compose_rules, has_format_3, has_format_5, has_longer_grace, is_in_backup;
 } host;
 
 /*
@@ -605,7 +605,7 @@ static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 
 	(void)arg;
 	msg_text_edit(status_details,
-		      "-task_id -state -time_ms -pid -last_exit_ms -out_of_memory_ms");
+		      "-task_id -state -time_ms -pid -last_exit_ms -out_of_memory_ms -killed_ms");
 	/* An older manager reads the reason from the message, so only a difference is shown. */
 	if (s->reason == legacy_task_reason(s->message))
 		msg_text_edit(status_details, "-reason");
@@ -743,6 +743,8 @@ static void do_assign(char *args)
 	for (size_t i = 0; host.compose_rules && i < staged_message->n_tasks; i++)
 		msg_text_edit(staged_message->tasks[i],
 			      "service_labels { key: swarm.rules value: compose }");
+	for (size_t i = 0; host.has_longer_grace && i < staged_message->n_tasks; i++)
+		staged_message->tasks[i]->stop_grace_ms = 60000;
 	for (size_t i = 0; host.has_format_3 && i < staged_message->n_tasks; i++)
 		staged_message->tasks[i]->format_version = FORMAT_VERSION(0, 3);
 	for (size_t i = 0; host.has_format_5 && i < staged_message->n_tasks; i++)
@@ -765,6 +767,7 @@ static void do_container_exit(char *args)
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = atoi(args),
 				   .exited_at_ms = (int64_t)sim.now_ms,
+				   .killed_after_ms = strstr(args, "late") != NULL ? 10000 : 0,
 				   .oom_killed = strstr(args, "oom") != NULL,
 				   .ended_by_reboot = strstr(args, "rebooted") != NULL,
 				   .lost_anchor = strstr(args, "anchor") != NULL,
@@ -923,6 +926,7 @@ static void do_set_flag(char *args)
 	host.compose_rules |= sw_streq(args, "compose");
 	host.has_format_3 |= sw_streq(args, "format-3");
 	host.has_format_5 |= sw_streq(args, "format-5");
+	host.has_longer_grace |= sw_streq(args, "longer-grace");
 	host.is_in_backup ^= sw_streq(args, "backup");
 	host.no_image |= sw_streq(args, "no-image");
 	host.no_network |= sw_streq(args, "no-network");
@@ -950,6 +954,7 @@ static const struct transcript_command commands[] = {
 	/*
 	 * FLAG: "no-image" removes the image, "verbose" shows the container specs, "published"
 	 * publishes a port, "compose" selects its rules, "format-3" or "format-5" a format,
+	 * "longer-grace" gives the service a grace period of a minute,
 	 * "backup" begins or ends one, and "no-network" starts the next agent without networking
 	 */
 	{"set", do_set_flag},
@@ -959,8 +964,8 @@ static const struct transcript_command commands[] = {
 	{"assign", do_assign},
 	{"send", do_send}, /* FIELDS: sends an arbitrary Assignments message */
 	/*
-	 * TASK CODE [oom] [lost] [rebooted] [anchor] [incomplete] [unseen] [: REASON]: the task's container
-	 * exits. "lost" means that the exit status is unknown, "incomplete" that the container's
+	 * TASK CODE [oom] [lost] [rebooted] [anchor] [incomplete] [unseen] [late] [: REASON]: the task's container
+	 * exits. "late" means that it has outlasted its grace period, "lost" means that the exit status is unknown, "incomplete" that the container's
 	 * creation was interrupted, and "unseen" that the agent is not notified.
 	 */
 	{"exit", do_container_exit},

@@ -13,9 +13,9 @@
 #include "cli/client/client.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_http.h"
-#include "cli/deploy/wait_lost_routes.h"
+#include "cli/deploy/wait_kills.h"
+#include "cli/deploy/wait_routes.h"
 #include "cli/output/aftermath.h"
-#include "cli/project/project.h"
 #include "proto/compose_rules.h"
 #include "proto/condition/legacy.h"
 #include "proto/control.pb-c.h"
@@ -113,36 +113,46 @@ int ioctl(int fd, unsigned long request, ...)
 	return 0;
 }
 
-void project_print_notices(const struct reporter *out, const struct watch *state)
+void aftermath_warn_about_tasks(struct waiting *waiting, const struct watch *observed)
 {
-	(void)out, (void)state;
+	(void)waiting, (void)observed;
 }
 
-int wait_for_routes(struct waiting *waiting, uint64_t stack_id, uint64_t service_id,
-		    const struct ordered_map *services, struct sw_error *err)
+void kills_report_wait(struct waiting *waiting, const struct wait_scope *scope, uint64_t stack_id)
 {
-	(void)waiting, (void)stack_id, (void)service_id, (void)services, (void)err;
+	(void)waiting, (void)scope, (void)stack_id;
+}
+
+void kills_report_removed(struct waiting *waiting, uint64_t stack_id, uint64_t service_id)
+{
+	(void)waiting, (void)stack_id, (void)service_id;
+}
+
+void http_report_routes(struct waiting *waiting, const struct ordered_map *services,
+			const Pb__HttpListReply *list)
+{
+	(void)waiting, (void)services, (void)list;
+}
+
+int routes_await(struct waiting *waiting, const struct wait_scope *scope, uint64_t stack_id,
+		 Pb__HttpListReply **ret, struct sw_error *err)
+{
+	(void)waiting, (void)scope, (void)stack_id, (void)ret, (void)err;
 	return 0;
 }
 
-int lost_routes_check(struct waiting *waiting, const struct wait_scope *scope, uint64_t stack_id,
-		      struct sw_error *err)
-{
-	(void)waiting, (void)scope, (void)stack_id, (void)err;
-	return 0;
-}
-
-int lost_routes_explain_failure(struct waiting *waiting, const struct wait_scope *scope,
-				uint64_t stack_id, struct sw_error *err)
+int routes_explain_failure(struct waiting *waiting, const struct wait_scope *scope,
+			   uint64_t stack_id, struct sw_error *err)
 {
 	(void)waiting, (void)scope, (void)stack_id;
 	return err->code;
 }
 
 int aftermath_report(struct waiting *waiting, const struct watch *observed, uint64_t stack_id,
-		     uint64_t service_id, bool prints_addresses, struct sw_error *err)
+		     uint64_t service_id, int64_t began_ms, bool prints_addresses,
+		     struct sw_error *err)
 {
-	(void)stack_id, (void)service_id;
+	(void)stack_id, (void)service_id, (void)began_ms;
 	(void)waiting, (void)observed, (void)prints_addresses, (void)err;
 	return 0;
 }
@@ -493,7 +503,7 @@ static void an_earlier_failure_counts_only_in_a_service_that_is_deployed(void **
 
 	fake.deployed_services = (char *[]){"web", NULL};
 	expect_wait_result(script, 0, 0);
-	assert_non_null(strstr(fake.printed, "db has failed, but is not part"));
+	assert_null(strstr(fake.printed, "db has failed")); /* that is left to `status` */
 	db.service.removing = true;
 	expect_wait_result(script, 0, 0);
 	assert_string_equal(fake.printed, "");
@@ -815,14 +825,18 @@ static void watching_is_explained_once_and_leaves_the_terminal_at_the_end(void *
 {
 	struct test_update u;
 	Pb__Service done;
-	const struct step *script = SCRIPT({PUT, &u.web.service}, {PUT, &u.web.task}, {PUT, &u.old},
-					   {SYNC, NULL}, {TICK, NULL}, {TICK, NULL}, {PUT, &done});
+	Pb__Task ended;
+	const struct step *script =
+		SCRIPT({PUT, &u.web.service}, {PUT, &u.web.task}, {PUT, &u.old}, {SYNC, NULL},
+		       {TICK, NULL}, {TICK, NULL}, {PUT, &ended}, {PUT, &done});
 
 	(void)state;
 	update_init(&u);
 	u.web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
 	done = u.web.service;
 	done.update = NULL;
+	ended = u.old;
+	ended.state = PB__TASK_STATE__TASK_SHUTDOWN;
 	assert_int_equal(run_script(PB__KIND__KIND_NONE, script), 0);
 	assert_string_equal(fake.printed,
 			    "web                        1/1   serving; watching it for 5s\n"

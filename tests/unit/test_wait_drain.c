@@ -7,10 +7,11 @@
 #include "base/backoff.h"
 #include "cli/client/client.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_affected.h"
 #include "cli/deploy/wait_http.h"
-#include "cli/deploy/wait_lost_routes.h"
+#include "cli/deploy/wait_kills.h"
+#include "cli/deploy/wait_routes.h"
 #include "cli/output/aftermath.h"
-#include "cli/project/project.h"
 #include "proto/msg.h"
 #include "tests/unit/frozen_time.h"
 
@@ -45,36 +46,46 @@ static struct waiting *new_command(void)
 	return &waiting;
 }
 
-void project_print_notices(const struct reporter *out, const struct watch *state)
+void aftermath_warn_about_tasks(struct waiting *waiting, const struct watch *observed)
 {
-	(void)out, (void)state;
+	(void)waiting, (void)observed;
 }
 
-int wait_for_routes(struct waiting *waiting, uint64_t stack_id, uint64_t service_id,
-		    const struct ordered_map *services, struct sw_error *err)
+void kills_report_wait(struct waiting *waiting, const struct wait_scope *scope, uint64_t stack_id)
 {
-	(void)waiting, (void)stack_id, (void)service_id, (void)services, (void)err;
+	(void)waiting, (void)scope, (void)stack_id;
+}
+
+void kills_report_removed(struct waiting *waiting, uint64_t stack_id, uint64_t service_id)
+{
+	(void)waiting, (void)stack_id, (void)service_id;
+}
+
+void http_report_routes(struct waiting *waiting, const struct ordered_map *services,
+			const Pb__HttpListReply *list)
+{
+	(void)waiting, (void)services, (void)list;
+}
+
+int routes_await(struct waiting *waiting, const struct wait_scope *scope, uint64_t stack_id,
+		 Pb__HttpListReply **ret, struct sw_error *err)
+{
+	(void)waiting, (void)scope, (void)stack_id, (void)ret, (void)err;
 	return 0;
 }
 
-int lost_routes_check(struct waiting *waiting, const struct wait_scope *scope, uint64_t stack_id,
-		      struct sw_error *err)
-{
-	(void)waiting, (void)scope, (void)stack_id, (void)err;
-	return 0;
-}
-
-int lost_routes_explain_failure(struct waiting *waiting, const struct wait_scope *scope,
-				uint64_t stack_id, struct sw_error *err)
+int routes_explain_failure(struct waiting *waiting, const struct wait_scope *scope,
+			   uint64_t stack_id, struct sw_error *err)
 {
 	(void)waiting, (void)scope, (void)stack_id;
 	return err->code;
 }
 
 int aftermath_report(struct waiting *waiting, const struct watch *observed, uint64_t stack_id,
-		     uint64_t service_id, bool prints_addresses, struct sw_error *err)
+		     uint64_t service_id, int64_t began_ms, bool prints_addresses,
+		     struct sw_error *err)
 {
-	(void)stack_id, (void)service_id;
+	(void)stack_id, (void)service_id, (void)began_ms;
 	(void)waiting, (void)observed, (void)prints_addresses, (void)err;
 	return 0;
 }
@@ -89,6 +100,26 @@ void client_backoff_sleep(struct sw_backoff *b)
 {
 	(void)b;
 	fake_now_ms += 200;
+}
+
+/* The tasks that take the place of the drained ones are tested in data/commands/wait_options.txt. */
+int client_list_all(struct client *c, Pb__Kind kind, struct object_list *ret, struct sw_error *err)
+{
+	(void)c, (void)kind, (void)err;
+	*ret = (struct object_list){0};
+	return 0;
+}
+
+void object_list_fini(struct object_list *list)
+{
+	assert_int_equal(list->n_items, 0);
+}
+
+int wait_for_listed(struct waiting *waiting, const struct ordered_map *ids, struct sw_error *err)
+{
+	(void)waiting, (void)err;
+	assert_int_equal(ordered_map_count(ids), 0);
+	return 0;
 }
 
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, struct sw_error *err)

@@ -1,0 +1,99 @@
+#include "cli/deploy/wait_affected.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/deploy/wait.h"
+#include "proto/local_data.h"
+#include "proto/service_state.h"
+
+/* Waits for `services[0]` and the others of its stack. `services` is sorted by stack. */
+static int await_stack(struct waiting *waiting, const Pb__Service *const *services, size_t n,
+		       size_t *ret_n_awaited, struct sw_error *err)
+{
+	uint64_t stack_id = services[0]->stack_id;
+	char **outer_names = waiting->deployed_services;
+	sw_autostrv char **names = NULL;
+	size_t n_names = 0;
+
+	do
+		names = sw_strv_add(names, services[n_names++]->spec->name);
+	while (stack_id != 0 && n_names < n && services[n_names]->stack_id == stack_id);
+	*ret_n_awaited = n_names;
+	waiting->deployed_services = names;
+	int rc = wait_until_converged(waiting, stack_id, stack_id == 0 ? services[0]->id : 0,
+				      /* rollback_requested */ false, err);
+
+	waiting->deployed_services = outer_names;
+	return rc;
+}
+
+static int compare_by_stack(const void *pa, const void *pb)
+{
+	const Pb__Service *a = *(Pb__Service *const *)pa, *b = *(Pb__Service *const *)pb;
+
+	if (a->stack_id != b->stack_id)
+		return a->stack_id < b->stack_id ? -1 : 1;
+	return strcmp(a->spec->name, b->spec->name);
+}
+
+int wait_for_affected(struct waiting *waiting, service_filter_fn *is_affected, const void *arg,
+		      struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list all = {0};
+	int rc = client_list_all(waiting->client, PB__KIND__KIND_SERVICE, &all, err);
+
+	if (rc != 0)
+		return sw_wrap(err, "the change is made, but its services can't be checked");
+	sw_autofree const Pb__Service **affected = sw_new_n(const Pb__Service *, all.n_items + 1);
+	size_t n = 0;
+
+	for (size_t i = 0; i < all.n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)all.items[i];
+
+		if (!s->removing && !s->one_off && !service_is_job(s) && is_affected(s, arg))
+			affected[n++] = s;
+	}
+	qsort(affected, n, sizeof(Pb__Service *), compare_by_stack);
+	waiting->is_outside_releases = true;
+	for (size_t i = 0, n_awaited; rc == 0 && i < n; i += n_awaited)
+		rc = await_stack(waiting, affected + i, n - i, &n_awaited, err);
+	return rc;
+}
+
+static bool slot_mounts_any(const Pb__Service *s, uint32_t slot, char *const *names)
+{
+	sw_auto(ties) struct ties ties = ties_mounted_by(s, slot);
+
+	for (; names != NULL && *names != NULL; names++)
+		if (ties_find(&ties, *names) != NULL)
+			return true;
+	return false;
+}
+
+/* A volume's name may depend on the slot. */
+static bool mounts_any(const Pb__Service *s, const void *names)
+{
+	if (service_is_global(s))
+		return slot_mounts_any(s, 0, names);
+	for (uint32_t slot = 1; slot <= s->spec->replicas; slot++)
+		if (slot_mounts_any(s, slot, names))
+			return true;
+	return false;
+}
+
+int wait_for_data_users(struct waiting *waiting, char *const *names, struct sw_error *err)
+{
+	waiting->keeps_specs = true;
+	return wait_for_affected(waiting, mounts_any, names, err);
+}
+
+static bool is_listed(const Pb__Service *s, const void *ids)
+{
+	return ordered_map_has(ids, ordered_map_id_key(s->id));
+}
+
+int wait_for_listed(struct waiting *waiting, const struct ordered_map *ids, struct sw_error *err)
+{
+	waiting->keeps_specs = true;
+	return ordered_map_count(ids) > 0 ? wait_for_affected(waiting, is_listed, ids, err) : 0;
+}
