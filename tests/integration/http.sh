@@ -35,8 +35,10 @@ check "the deploy names the node that can't answer" output_matches "n3 does not 
       - { host: app.test, path: /api, port: 80, strip: true }
       - { host: "tls.test:443", protocol: https }
       - { host: "plain.test:80", certificate: none }
-      - { host: "gone.test:9000", protocol: h2c, wait: false }
 YML
+echo '      - { host: "gone.test:9000", protocol: h2c, wait: false }' >>"$work_dir/s.yml"
+check "a route to a closed port fails its deploy, but stays" output_matches "https://gone.test does not answer" \
+	not ctl n1 stack deploy --timeout 3s -c "$work_dir/s.yml" s
 check "status says so too" output_matches "n3 does not answer HTTP" ctl n1 status
 kill "$(on_node n3 ss -Hltnp 'sport = :443' | grep -oP 'pid=\K[0-9]+')"
 check "the internal CA exists" within 10 trust_cluster

@@ -44,12 +44,12 @@ holder=$!
 check "a program on n2 listens" within 10 output_matches ":8080 " on_node n2 ss -ltn
 
 echo "== a port that a host has kept"
-check "the project runs" laptop up -d
-check "status has its code" within 20 output_is port-kept codes
 kept="shop_web does not get a published port everywhere"
+check "the deploy that publishes it warns" output_matches "warning: $kept" laptop up -d
+check "status has its code" within 20 output_is port-kept codes
 check "explain says the same" output_matches "$kept" ctl n1 explain shop_web
 check "also of the project" output_matches "on n2, socat listens on port 8080" ctl n1 explain shop
-check "and so does up" output_matches "warning: $kept" laptop up -d
+check "an up that changes nothing leaves it to status" output_lacks "warning" laptop up -d
 check "the neighbor's up says nothing of it" output_lacks "warning" laptop compose -f blog.yml up -d
 check "the metrics have the code" within 20 output_matches '^swarm_alert\{.*code="port-kept"' metrics
 check "a folder in use has its user" within 20 output_matches "shop:./files .*shop_db.1" ctl n1 volume ls
