@@ -221,7 +221,7 @@ bool pull_policy_has_image(const struct facts *facts, const struct compose_resul
 	const char *deployed = resolve_find_deployed(deployed_services, s, name);
 	const Pb__Image *named = find_image(&c, name);
 
-	/* A task fetches its image by the digest, which gives it no tag on the node. */
+	/* A task that finds its digest on the node pulls nothing, so no node need have the tag. */
 	if (find_tag(&c, name) != NULL || (named != NULL && named->n_nodes > 0))
 		return true;
 	/* A limited operator gets no record of tags, and an older format has none. */

@@ -70,13 +70,14 @@ check "the project is taken down" laptop down
 check "and comes back" compose_up
 check "with the registry's version" runs 2
 
-echo "== pull leaves an image alone that a deploy has fetched"
+echo "== pull leaves an image alone whose tag only a deploy has looked up"
 write_project "$image:stable"
 publish_stable() { # VERSION: the node never sees this tag, so only a deploy can tell what it means
 	publish "$1" && nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 		--dest-tls-verify=false "docker://$image:$1" "docker://$image:stable"
 }
 check "a version is published" publish_stable 3
+check "the node has it under another tag, so its task pulls nothing" docker_cli pull "$image:3"
 check "and deployed" compose_up
 check "the tag moves" publish_stable 4
 check "pull skips it" output_matches 'Skipped Image is already present locally' laptop docker-compose pull
