@@ -948,6 +948,7 @@ static void create_server(struct agent *a)
 		.event_history = a->event_history,
 		.tasks = a->tasks,
 		.volumes = a->volumes,
+		.images = a->images,
 		.net = &a->net,
 		.state_dir = a->options.state_dir,
 		.hostname = a->hostname,

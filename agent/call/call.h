@@ -19,6 +19,7 @@ struct call_env {
 	struct tasks *tasks;
 	struct event_history *event_history;
 	struct vol_store *volumes;
+	struct img_store *images;
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const char *state_dir, *hostname;
 	const uint64_t *node_id; /* *node_id is 0 while this node is not in a cluster */
@@ -55,9 +56,20 @@ void container_commit_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
+enum { USAGE_MANY_ZOMBIES = 20 }; /* fewer may be reported as none */
 /** Measures the host and all running tasks in detail, and passes the result to `cb`. */
 void usage_measure_everything(const struct call_env *env,
 			      void (*cb)(const Pb__NodeUsage *usage, void *arg), void *arg);
+
+/* ---- parts of the Volumes call, which block (internal to this directory) ---- */
+
+/** Adds the request's questions about access to the reply, with their users' IDs. */
+void users_resolve(const struct call_env *env, const Pb__VolumesRequest *request,
+		   Pb__NodeUsage *reply);
+
+/** Returns the items of this node's disk without their sizes. Only this part runs on the loop. */
+Pb__DiskContents *disk_contents_list(const struct call_env *env);
+void disk_contents_measure(const struct call_env *env, Pb__DiskContents *disk);
 
 /* ---- the lifecycle of a long-running call (internal to this directory) ---- */
 

@@ -113,6 +113,18 @@ static void add_details(pid_t pid, Pb__TaskUsage *t)
 	t->kernel_cache = details.kernel_cache_bytes;
 }
 
+/* The kernel counts zombies among a task's processes, which spares most nodes the search. */
+static bool may_have_many_zombies(const Pb__NodeUsage *usage)
+{
+	for (size_t i = 0; i < usage->n_tasks; i++) {
+		uint32_t n = usage->tasks[i]->processes;
+
+		if (n == 0 /* it does not count */ || n >= USAGE_MANY_ZOMBIES)
+			return true;
+	}
+	return false;
+}
+
 static void measure_in_thread(struct sw_job *job)
 {
 	struct usage_call *u = container_of(job, struct usage_call, job);
@@ -140,6 +152,8 @@ static void measure_in_thread(struct sw_job *job)
 		if (u->list_processes)
 			rt_list_processes(u->pids[i], t);
 	}
+	if (u->cb != NULL && may_have_many_zombies(u->reply))
+		rt_count_zombies(u->pids, u->reply->tasks, u->reply->n_tasks);
 }
 
 static void usage_on_measured(struct sw_job *job)

@@ -187,6 +187,9 @@ static void remove_and_list_in_thread(struct sw_job *job)
 		call->reply->room->for_volumes = sw_disk_room_in(call->reply->volumes_dir);
 		call->reply->room->for_directories = sw_disk_room_in(call->env->state_dir);
 	}
+	if (call->reply->disk != NULL)
+		disk_contents_measure(call->env, call->reply->disk);
+	users_resolve(call->env, call->request, call->reply);
 	if (call->env->duties != NULL)
 		call->env->serve_directories(call->env->duties, call->request,
 					     call->directories_in_use, call->reply);
@@ -243,6 +246,8 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		msg_add_str(&call->request->remove, &call->request->n_remove,
 			    call->request->remove_on_node[i]);
 	record_users(call);
+	if (call->request->measures_disk)
+		call->reply->disk = disk_contents_list(env);
 	rpc_stream_set_ops(s, &ops, call);
 	sw_job_start_on_own_thread(&call->job, env->loop, NULL, remove_and_list_in_thread,
 				   volumes_on_listed);

@@ -8,6 +8,7 @@
 /** All zeros is empty. */
 struct alarms {
 	struct sw_strmap services, routes; /* only those that are in trouble or on the way there */
+	struct sw_strmap zombies;          /* likewise, for services */
 	struct disk_trend disk, inodes;
 };
 

@@ -13,7 +13,7 @@ enum { IDLE_SAMPLES_MAX = 10 };
 struct service_account {
 	uint64_t now[SERVICE_N_FIGURES];     /* the totals, and the gauges at the last reading */
 	uint64_t sampled[SERVICE_N_FIGURES]; /* the totals at the last sample; the peaks since */
-	unsigned n_tasks, n_idle_samples, memory_percent;
+	unsigned n_tasks, n_idle_samples, memory_percent, n_zombies;
 	size_t stack_length;
 	bool has_run; /* since the last sample */
 };
@@ -155,6 +155,7 @@ static void add_task_reading(struct task_account *t, const Pb__TaskUsage *u, boo
 		if (is_gauge(i))
 			raise_to(&s->sampled[i], s->now[i]);
 	s->memory_percent = percent > s->memory_percent ? percent : s->memory_percent;
+	s->n_zombies = u->zombies > s->n_zombies ? u->zombies : s->n_zombies;
 	s->has_run = true;
 }
 
@@ -165,7 +166,7 @@ void ledger_add_reading(struct ledger *l, const Pb__NodeUsage *reading, bool is_
 
 		s->now[SERVICE_MEMORY] = s->now[SERVICE_TASK_MEMORY] = 0;
 		s->now[SERVICE_MEMORY_LIMIT] = 0;
-		s->memory_percent = 0;
+		s->memory_percent = s->n_zombies = 0;
 	}
 	for (size_t i = 0; i < reading->n_tasks; i++) {
 		struct task_account *t = find_task(l, reading->tasks[i]->task_id);
@@ -270,6 +271,13 @@ unsigned ledger_memory_percent(const struct ledger *l, const char *service)
 	const struct service_account *s = sw_strmap_get(&l->services, service);
 
 	return s != NULL ? s->memory_percent : 0;
+}
+
+unsigned ledger_zombies(const struct ledger *l, const char *service)
+{
+	const struct service_account *s = sw_strmap_get(&l->services, service);
+
+	return s != NULL ? s->n_zombies : 0;
 }
 
 void ledger_write_metrics(const struct ledger *l, struct sw_buf *out)

@@ -45,4 +45,6 @@ void ledger_take_sample(struct ledger *l, uint64_t elapsed_ms, Pb__HistorySample
  * reading. The page cache does not count, since the kernel would give that up.
  */
 unsigned ledger_memory_percent(const struct ledger *l, const char *service);
+/** Returns the most zombies that a task of the service had at the last reading. */
+unsigned ledger_zombies(const struct ledger *l, const char *service);
 void ledger_write_metrics(const struct ledger *l, struct sw_buf *out);

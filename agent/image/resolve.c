@@ -123,6 +123,7 @@ static int send_ports(struct resolution *r, const struct img_config *config, str
 	struct img_version version;
 
 	facts.is_known = true;
+	facts.user = config->user ?: (char *)"";
 	facts.volumes = config->volumes;
 	facts.n_volumes = sw_strv_len(config->volumes);
 	if (img_find_version(r->query.name, config, &version)) {

@@ -171,22 +171,22 @@ static void search_in_thread(struct sw_job *j)
 }
 
 /* What has under a fiftieth is not the cause, and somebody might delete it in vain. */
-enum { NOTABLE_DIVISOR = 50, DOMINANT_DIVISOR = 2 };
+enum { NOTABLE_DIVISOR = 50 };
 
-/* Whether the largest consumer has at least that fraction of what is in use. */
-static bool consumer_has_share(const struct disk_monitor *d, uint64_t divisor)
+/* Whether the largest consumer has that fraction of what is in use. */
+static bool consumer_is_notable(const struct disk_monitor *d)
 {
 	uint64_t in_use = sw_disk_inodes_are_scarcer(&d->space)
 				  ? d->space.total_inodes - d->space.free_inodes
 				  : d->space.used_bytes;
 
-	return d->largest.name != NULL && d->largest_amount >= in_use / divisor;
+	return d->largest.name != NULL && d->largest_amount >= in_use / NOTABLE_DIVISOR;
 }
 
 static void describe_consumer(const struct disk_monitor *d, const char *separator, int n_decimals,
 			      struct sw_buf *text)
 {
-	if (!consumer_has_share(d, NOTABLE_DIVISOR))
+	if (!consumer_is_notable(d))
 		return;
 	sw_buf_addf(text, "%s%s", separator, d->largest.name);
 	if (sw_disk_inodes_are_scarcer(&d->space))
@@ -217,12 +217,11 @@ static void warn_of_low_space(const struct disk_monitor *d)
 		sw_buf_addf(&text, "%s has %.2f of %.1f GB free", d->env.state_dir,
 			    (double)d->space.free_bytes / 1e9, (double)d->space.total_bytes / 1e9);
 	describe_consumer(d, ", and ", 2, &text);
-	if (consumer_has_share(d, NOTABLE_DIVISOR))
+	if (consumer_is_notable(d))
 		sw_buf_addf(&text, ". %s", d->largest.remedy);
-	if (!consumer_has_share(d, DOMINANT_DIVISOR))
-		sw_buf_add_str(
-			&text,
-			". \"swarmctl image prune\" and \"swarmctl builder prune\" free some");
+	sw_buf_addf(&text, ". \"swarmctl node df %s\" lists what fills it", d->env.hostname);
+	if (!consumer_is_notable(d))
+		sw_buf_add_str(&text, ", and how to get the space back");
 	sw_trouble_set(RUNNING_OUT, sw_buf_str(&text));
 }
 

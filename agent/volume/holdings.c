@@ -7,10 +7,14 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "proto/access.h"
 #include "proto/held_data.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
 #include "runtime/volume/filling.h"
+#include "runtime/volume/measuring.h"
+#include "runtime/volume/owners.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -19,6 +23,7 @@ enum { SUFFIX_MAX_BYTES = 26 };
 enum { MEASURE_MS = 1000 }; /* for all volumes together, and as long for all directories */
 /* A caller that asks one node is about to copy the data, and needs to know whether all of it fits. */
 enum { MEASURE_FOR_COPY_MS = 8000 };
+enum { OWNERS_MS = 2000 }; /* for all questions together; a deploy waits for this */
 
 /* ---- marks ---- */
 
@@ -313,6 +318,42 @@ static void measure_requested(const struct copies *c, const Pb__VolumesRequest *
 					entries[k]);
 }
 
+static void measure_all(const struct copies *c, Pb__NodeUsage *reply)
+{
+	uint64_t end_ms = sw_mono_ms() + MEASURE_FOR_COPY_MS;
+	size_t n_left = reply->n_volumes + reply->n_directories;
+
+	for (size_t i = 0; i < reply->n_volumes; i++)
+		measure(c, vol_share_time(end_ms, n_left--), reply->volumes[i]);
+	for (size_t i = 0; i < reply->n_directories; i++)
+		measure(c, vol_share_time(end_ms, n_left--), reply->directories[i]);
+}
+
+/* Returns -1 for data that is not on this node's disk. */
+static int open_data(const struct copies *c, const char *name)
+{
+	if (tie_is_host_path(name))
+		return open(name, O_PATH | O_CLOEXEC);
+	if (!member_name_is_valid(name) || has_options(c, name))
+		return -1;
+	return copies_open_in_place(c, name, /* parent */ false);
+}
+
+static void list_owners(const struct copies *c, Pb__NodeUsage *reply)
+{
+	uint64_t end_ms = sw_mono_ms() + OWNERS_MS;
+
+	for (size_t i = 0; i < reply->n_access; i++) {
+		Pb__AccessFacts *facts = reply->access[i];
+
+		if (!access_may_be_lost(facts))
+			continue;
+		sw_autoclose int fd = open_data(c, facts->name);
+
+		vol_list_owners(fd, vol_share_time(end_ms, reply->n_access - i), facts);
+	}
+}
+
 void holdings_serve(const struct copies *c, const Pb__VolumesRequest *request, char *const *in_use,
 		    Pb__NodeUsage *reply)
 {
@@ -330,4 +371,7 @@ void holdings_serve(const struct copies *c, const Pb__VolumesRequest *request, c
 	sw_strmap_fini(&names, NULL);
 	measure_requested(c, request, reply->volumes, reply->n_volumes);
 	measure_requested(c, request, reply->directories, reply->n_directories);
+	if (request->measures_disk)
+		measure_all(c, reply);
+	list_owners(c, reply);
 }

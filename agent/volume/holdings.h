@@ -25,7 +25,7 @@ bool holdings_has_data(const struct copies *c, const char *name);
 Pb__DataInventory *holdings_survey(const struct copies *c);
 /**
  * Does the part of a Volumes call that the store of volumes can't: it removes and lists stacks'
- * directories, sets volumes aside, and measures. It spares the directories that overlap one of the paths `in_use`.
+ * directories, sets volumes aside, measures, and lists the owners for reply->access. It spares the directories that overlap one of the paths `in_use`.
  */
 void holdings_serve(const struct copies *c, const Pb__VolumesRequest *request, char *const *in_use,
 		    Pb__NodeUsage *reply);

@@ -50,7 +50,8 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m, stru
 	for (size_t i = 0; i < SW_COUNT(methods_that_add_data); i++)
 		if (sw_streq(m->path, methods_that_add_data[i]) &&
 		    (reason = disk_full_reason(s)) != NULL)
-			return sw_fail(err, SW_EPRECOND, "%s. Free up space on that node first",
+			return sw_fail(err, SW_EPRECOND,
+				       "%s. Free up space on that node first (swarmctl node df)",
 				       reason);
 	return 0;
 }

@@ -4,6 +4,7 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "base/utf8.h"
+#include "proto/access.h"
 #include "proto/msg.h"
 
 enum { VOLUMES_MAX = 64, PATH_MAX_BYTES = 512, VERSION_MAX_BYTES = 40 };
@@ -38,6 +39,8 @@ Pb__ImageFacts *image_facts_vet(const Pb__ImageFacts *claimed)
 		msg_add(&facts->volumes, &facts->n_volumes,
 			sw_path_clean_absolute(claimed->volumes[i]));
 	}
+	if (access_example_is_plain(claimed->user))
+		msg_set_str(&facts->user, claimed->user);
 	if (is_version(claimed->version) && is_version(claimed->major)) {
 		msg_set_str(&facts->version, claimed->version);
 		msg_set_str(&facts->major, claimed->major);

@@ -5,6 +5,7 @@
 #include "manager/scope/owner.h"
 #include "proto/control.pb-c.h"
 #include "proto/local.pb-c.h"
+#include "proto/local_data.h"
 
 struct rights rights_of(const struct store *store, enum rpc_role role, const char *name)
 {
@@ -57,7 +58,12 @@ static bool only_lists_volumes(const Pb__VolumesRequest *request)
 {
 	Pb__VolumesRequest rest = *request;
 
-	rest.n_measure = 0;
+	/* It could probe any path of a host, or guess at the names in a volume. */
+	for (size_t i = 0; i < request->n_access; i++)
+		if (tie_is_host_path(request->access[i]->name) || *request->access[i]->subpath != 0)
+			return false;
+	rest.n_measure = rest.n_access = 0;
+	rest.measures_disk = false;
 	rest.node_id = 0;
 	return protobuf_c_message_get_packed_size(&rest.base) == 0;
 }

@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "manager/control/visible.h"
 #include "manager/scope/event_owners.h"
+#include "proto/access.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
@@ -35,12 +36,31 @@ static bool is_task_visible(void *item, const void *arg)
 			  store_service(r->store, ((const Pb__TaskUsage *)item)->service_id));
 }
 
+/* What belongs to no service is the cluster's. */
+static bool is_disk_item_visible(void *item, const void *arg)
+{
+	const struct rights *r = arg;
+	const Pb__Service *s = store_service(r->store, ((const Pb__DiskItem *)item)->service_id);
+
+	return s != NULL && visible_to(r, PB__KIND__KIND_SERVICE, s);
+}
+
 static bool is_volume_visible(void *item, const void *arg)
 {
 	const struct usage_query *query = arg;
 	const char *name = ((const Pb__VolumeUsage *)item)->name;
 
 	return rights_cover_data(&query->rights, name) || sw_strmap_has(&query->removed, name);
+}
+
+/* A reader may not look into data, so it learns no file's name either. */
+static void hide_names_of_files(Pb__NodeUsage *n)
+{
+	for (size_t i = 0; i < n->n_access; i++)
+		for (size_t k = 0; k < n->access[i]->n_files; k++)
+			if (*n->access[i]->files[k]->example != 0)
+				msg_set_str(&n->access[i]->files[k]->example,
+					    ACCESS_UNNAMED_EXAMPLE);
 }
 
 static void hide_other_projects(struct ctl_fanout *fanout)
@@ -55,7 +75,12 @@ static void hide_other_projects(struct ctl_fanout *fanout)
 		msg_filter(n->tasks, &n->n_tasks, is_task_visible, &query->rights);
 		msg_filter(n->volumes, &n->n_volumes, is_volume_visible, query);
 		msg_filter(n->directories, &n->n_directories, is_volume_visible, query);
+		if (n->disk != NULL)
+			msg_filter(n->disk->items, &n->disk->n_items, is_disk_item_visible,
+				   &query->rights);
 	}
+	for (size_t i = 0; query->rights.is_read_only && i < reply->n_nodes; i++)
+		hide_names_of_files(reply->nodes[i]);
 	sw_strmap_fini(&query->removed, NULL);
 }
 
@@ -147,7 +172,8 @@ static int check_within_scope(const struct rights *rights, const Pb__VolumesRequ
 
 	/* The request is passed on to agents, which may know fields that this manager does not. */
 	rest.n_remove = rest.n_remove_on_node = rest.n_measure = rest.n_remove_logs_of_services = 0;
-	rest.n_set_aside = 0;
+	rest.n_set_aside = rest.n_access = 0;
+	rest.measures_disk = false;
 	rest.node_id = 0;
 	rest.remove_logs_of_stack = (char *)"";
 	if (protobuf_c_message_get_packed_size(&rest.base) > 0)
@@ -157,6 +183,9 @@ static int check_within_scope(const struct rights *rights, const Pb__VolumesRequ
 	for (size_t i = 0; rc == 0 && i < r->n_remove_on_node; i++)
 		if (!rights_cover_data(rights, r->remove_on_node[i]))
 			rc = rights_require(rights, NULL, r->remove_on_node[i], err);
+	for (size_t i = 0; rc == 0 && i < r->n_access; i++)
+		if (!rights_cover_data(rights, r->access[i]->name))
+			rc = rights_require(rights, NULL, r->access[i]->name, err);
 	for (size_t i = 0; rc == 0 && i < r->n_remove; i++)
 		rc = check_may_remove(rights, r->remove[i], now_ms, err);
 	for (size_t i = 0; rc == 0 && i < r->n_set_aside; i++) {
@@ -195,6 +224,8 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		rpc_stream_finish(s, &err);
 		return;
 	}
+	bool reads_files = request->n_measure + request->n_access > 0 || request->measures_disk;
+
 	query_nodes(c, s, &volumes_method, m,
-		    removes || request->n_measure > 0 ? REMOVE_TIMEOUT_MS : QUERY_TIMEOUT_MS);
+		    removes || reads_files ? REMOVE_TIMEOUT_MS : QUERY_TIMEOUT_MS);
 }

@@ -113,3 +113,17 @@ int rt_layers_write_init(char *const *layer_dirs, const char *dir, struct sw_err
 		return sw_fail_sys(err, errno, "can't create %s/etc/mtab", dir);
 	return 0;
 }
+
+int rt_layers_resolve_user(char *const *layer_dirs, const char *user, char *const *group_add,
+			   size_t n_group_add, struct rt_user *ret, struct sw_error *err)
+{
+	sw_autofree char *passwd_text =
+		rt_layers_read_file(layer_dirs, "/etc/passwd", PASSWD_FILE_MAX_BYTES);
+	sw_autofree char *group_text =
+		rt_layers_read_file(layer_dirs, "/etc/group", PASSWD_FILE_MAX_BYTES);
+	sw_autostrv char **extra_groups = NULL;
+
+	for (size_t i = 0; i < n_group_add; i++)
+		extra_groups = sw_strv_add(extra_groups, group_add[i]);
+	return rt_user_resolve(user, extra_groups, passwd_text ?: "", group_text ?: "", ret, err);
+}

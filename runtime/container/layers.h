@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/error.h"
+#include "runtime/container/user.h"
 
 #include <stddef.h>
 
@@ -13,6 +14,13 @@
  * one layer to another, but never out of the image.
  */
 char *rt_layers_read_file(char *const *layer_dirs, const char *path, size_t max_bytes);
+
+enum { PASSWD_FILE_MAX_BYTES = 4 << 20 }; /* also applies to /etc/group */
+
+/** Calls rt_user_resolve with the image's own lists of users and groups. */
+int rt_layers_resolve_user(char *const *layer_dirs, const char *user, char *const *group_add,
+			   size_t n_group_add, struct rt_user *ret,
+			   struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Fills the existing directory `dir` with the layer that goes on top of the image. It holds

@@ -15,6 +15,7 @@
 enum { PROC_FILE_BYTES_MAX = 16 << 10, LIST_BYTES_MAX = 3 << 20, BYTES_PER_ENTRY = 32 };
 /* Positions in /proc/PID/stat, counted from the end of the name. */
 enum {
+	STAT_STATE = 1,
 	STAT_PARENT = 2,
 	STAT_TERMINAL = 5,
 	STAT_USER_TICKS = 12,
@@ -99,6 +100,38 @@ void rt_list_processes(pid_t main_pid, Pb__TaskUsage *ret)
 		msg_add(&ret->process_list, &ret->n_process_list, p);
 		n_bytes += BYTES_PER_ENTRY + p->command.len;
 		ret->process_list_is_cut = n_bytes > LIST_BYTES_MAX;
+	}
+	closedir(proc);
+}
+
+/* Returns 0 unless the process is a zombie. */
+static uint64_t find_parent_of_zombie(uint64_t pid)
+{
+	sw_autofree char *stat_line = read_proc_file(pid, "stat");
+	sw_autostrv char **fields = sw_strv_split(strrchr(stat_line ?: "", ')') ?: "", ' ');
+	uint64_t parent_pid;
+
+	if (sw_strv_len(fields) <= STAT_PARENT || !sw_streq(fields[STAT_STATE], "Z"))
+		return 0;
+	return sw_parse_u64(fields[STAT_PARENT], INT32_MAX, &parent_pid) ? parent_pid : 0;
+}
+
+/* A zombie has left its cgroup, so only its parent tells whose it is. */
+void rt_count_zombies(const pid_t *main_pids, Pb__TaskUsage *const *tasks, size_t n)
+{
+	DIR *proc = opendir("/proc");
+
+	if (proc == NULL)
+		return;
+	for (const struct dirent *e; (e = readdir(proc)) != NULL;) {
+		uint64_t pid;
+
+		if (!sw_parse_u64(e->d_name, INT32_MAX, &pid))
+			continue;
+		uint64_t parent_pid = find_parent_of_zombie(pid);
+
+		for (size_t i = 0; parent_pid != 0 && i < n; i++)
+			tasks[i]->zombies += (uint64_t)main_pids[i] == parent_pid;
 	}
 	closedir(proc);
 }

@@ -11,3 +11,8 @@
  * thread.
  */
 void rt_list_processes(pid_t main_pid, Pb__TaskUsage *ret);
+/**
+ * Sets each task's `zombies`: the ended processes that its main process, `main_pids[i]`, has not
+ * collected. Reads all of /proc, and blocks.
+ */
+void rt_count_zombies(const pid_t *main_pids, Pb__TaskUsage *const *tasks, size_t n);

@@ -43,8 +43,6 @@
 /* Holds the temporary mount points that mount_descriptor creates. */
 #define SUBPATHS_DIR "subpaths"
 
-enum { PASSWD_FILE_MAX_BYTES = 4 << 20 }; /* also applies to /etc/group */
-
 struct binds {
 	struct rt_mount *items;
 	size_t n, cap;
@@ -127,19 +125,9 @@ static int resolve_user(const struct rt_bundle_args *args, struct rt_user *u, st
 {
 	const Pb__ContainerSpec *c = args->spec->task->container;
 	const char *user = *c->user != 0 ? c->user : args->image->config.user;
-	sw_autofree char *passwd_text =
-		rt_layers_read_file(args->image->layer_dirs, "/etc/passwd", PASSWD_FILE_MAX_BYTES);
-	sw_autofree char *group_text =
-		rt_layers_read_file(args->image->layer_dirs, "/etc/group", PASSWD_FILE_MAX_BYTES);
-	char **extra_groups = NULL;
-	int rc;
 
-	for (size_t i = 0; i < c->n_group_add; i++)
-		extra_groups = sw_strv_add(extra_groups, c->group_add[i]);
-	rc = rt_user_resolve(user, extra_groups, passwd_text != NULL ? passwd_text : "",
-			     group_text != NULL ? group_text : "", u, err);
-	sw_strv_free(extra_groups);
-	return rc;
+	return rt_layers_resolve_user(args->image->layer_dirs, user, c->group_add, c->n_group_add,
+				      u, err);
 }
 
 /*

@@ -35,6 +35,8 @@ create pool n2 --limit-memory 32m busybox sh -c 'tail /dev/zero; exec sleep 1000
 create tight n2 --limit-memory 64m --mount type=tmpfs,dst=/t busybox \
 	sh -c 'for i in $(seq 58); do head -c 1048576 /dev/zero >>/t/x; done; exec sleep 1000'
 create brief n1 --restart-condition none busybox sh -c 'i=0; while [ $((i += 1)) -lt 100000 ]; do :; done'
+ctl n1 service create -d --name undead --constraint node.hostname==n1 --stop-grace-period 0s --health-interval 200ms \
+	--health-cmd 'usleep 100000 & usleep 100000 & exit 0' busybox sleep 1000 >/dev/null
 create calm n3 busybox sleep 1000
 ask_for_ever broken.test &
 background_pids+=($!)
@@ -62,6 +64,11 @@ check "a service near its limit is listed" within 90 output_matches '^tight is n
 check "so is a route with errors" within 90 output_matches '^broken.test answers many requests with errors' status
 check "explain has the first" output_matches '^    On n2, a task' ctl n1 explain tight
 check "and the second, whose figures are dated" within 30 output_matches '^    On n[0-9], .* before this began\.$' ctl n1 explain broken
+check "a service that collects no children is listed" within 90 output_matches '^Notice: undead has many zombie processes' status
+check "with the remedy" output_matches 'init: true' status
+check "which is applied" ctl n1 service update -d --init undead
+check "and ends the notice" within 30 output_lacks zombie status
+check "the service goes" ctl n1 service rm undead
 check "the alerts become marks" within 60 history_has tight 'any(.Marks[]; .Text == "tight is near its memory limit" and .End == "")'
 check "also on the route" within 60 history_has broken.test 'any(.Marks[]; .Kind == "alert" and (.Text | test("errors")))'
 rm "$work_dir/asking"

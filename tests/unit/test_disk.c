@@ -196,14 +196,14 @@ static void the_warning_says_how_to_get_the_space_back(void **state)
 	static const struct {
 		const char *directory, *advice;
 		uint64_t used_bytes;
-		bool advises_prunes;
 	} rows[] = {
 		{"containers/containers/a/upper", "\"swarmctl service scale web=0\"", MB / 3},
-		{"containers/containers/a/upper", "\"swarmctl service scale web=0\"", MB, true},
+		{"containers/containers/a/upper", "\"swarmctl service scale web=0\"", MB},
 		{"containers/containers/b/upper", "remove the container or its service", MB / 3},
 		{"volumes/pgdata/_data", "delete files in that volume", MB / 3},
 		{"volumes/old_db/_data", "\"swarmctl stack data\"", MB / 3},
-		{"volumes/old_db/_data", "GB free. \"swarmctl image prune\"", 100 * MB, true},
+		{"volumes/old_db/_data",
+		 "GB free. \"swarmctl node df n1\" lists what fills it, and how", 100 * MB},
 	};
 	static char content[256 << 10];
 	static uv_loop_t loop;
@@ -233,8 +233,7 @@ static void the_warning_says_how_to_get_the_space_back(void **state)
 		assert_non_null(strstr(check_with(&loop, &c, 1), "is full"));
 		if (strstr(low_space_warning(), rows[i].advice) == NULL)
 			fail_msg("expected %s, got: %s", rows[i].advice, low_space_warning());
-		assert_int_equal(strstr(low_space_warning(), "prune") != NULL,
-				 rows[i].advises_prunes);
+		assert_non_null(strstr(low_space_warning(), "\"swarmctl node df n1\""));
 		unlink(file);
 	}
 	vol_store_close(env.volumes);
