@@ -71,7 +71,8 @@ static int call_leader(struct review *r, bool is_dry_run, Pb__StackApplyReply **
 
 static bool has_wishes(const Pb__RiskReport *report)
 {
-	return report != NULL && report->n_wanted_images + report->n_wanted_data > 0;
+	return report != NULL &&
+	       report->n_wanted_images + report->n_wanted_data + report->n_wanted_access > 0;
 }
 
 static bool is_held(const Pb__StackApplyReply *reply)

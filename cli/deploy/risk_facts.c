@@ -4,12 +4,13 @@
 #include "base/str.h"
 #include "cli/client/volume_usage.h"
 #include "cli/image/registry_auth.h"
+#include "proto/access.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/project.pb-c.h"
 #include "proto/project_mount.h"
 
-enum { CALLS_AT_ONCE = 16, IMAGES_PER_CALL = 200 };
+enum { CALLS_AT_ONCE = 16, IMAGES_PER_CALL = 200, GROUPS_MAX = 256 };
 
 /** One call, and the run of answers in the terms that it fills in. */
 struct inquiry {
@@ -223,6 +224,84 @@ static void take_directory_facts(struct client *client, const struct inquiry *q,
 		data->is_unwritten = !own_path_may_have_files(client, data);
 }
 
+/* ---- owners ---- */
+
+static bool is_about_access(const struct inquiry *q)
+{
+	return q->method == METHOD_Volumes &&
+	       ((const Pb__VolumesRequest *)q->request)->n_access > 0;
+}
+
+static void ask_about_access(struct inquiries *list, const Pb__AccessFacts *question, size_t index)
+{
+	struct inquiry *q = latest_with(list, METHOD_Volumes);
+	bool joins_run = q != NULL && is_about_access(q) && q->first + q->n == index &&
+			 ((const Pb__VolumesRequest *)q->request)->node_id == question->node_id;
+
+	if (!joins_run) {
+		add_inquiry(list, (struct inquiry){METHOD_Volumes,
+						   msg_new(&pb__volumes_request__descriptor),
+						   .first = index});
+		q = &list->items[list->n_items - 1];
+	}
+	Pb__VolumesRequest *request = (Pb__VolumesRequest *)q->request;
+
+	request->node_id = question->node_id;
+	msg_add(&request->access, &request->n_access, msg_clone(&question->base));
+	q->n++;
+}
+
+/* The question stays as it was asked, since the leader finds its answer by that. */
+static void take_user(Pb__ProgramUser *asked, Pb__ProgramUser *answer)
+{
+	if (asked == NULL || answer == NULL || answer->n_gids > GROUPS_MAX)
+		return;
+	asked->is_resolved = answer->is_resolved;
+	asked->uid = answer->uid;
+	if (access_example_is_plain(answer->resolved_user))
+		msg_set_str(&asked->resolved_user, answer->resolved_user);
+	asked->gids = take_ptr(&answer->gids);
+	asked->n_gids = answer->n_gids;
+	answer->n_gids = 0;
+}
+
+static void take_access_facts(const struct inquiry *q, Pb__RiskTerms *terms)
+{
+	const Pb__UsageReply *reply = (const Pb__UsageReply *)q->reply;
+
+	for (size_t i = 0; reply->n_nodes == 1 && reply->nodes[0]->n_access == q->n && i < q->n;
+	     i++) {
+		Pb__AccessFacts *facts = terms->access[q->first + i],
+				*answer = reply->nodes[0]->access[i];
+
+		take_user(facts->before, answer->before);
+		take_user(facts->after, answer->after);
+		for (size_t k = 0; k < answer->n_files && k < ACCESS_KINDS_MAX; k++)
+			if (access_example_is_plain(answer->files[k]->example))
+				msg_add(&facts->files, &facts->n_files,
+					msg_clone(&answer->files[k]->base));
+	}
+}
+
+static void add_access_questions(struct client *client, bool is_read_only,
+				 const Pb__RiskReport *report, Pb__RiskTerms *terms,
+				 struct inquiries *list)
+{
+	for (size_t i = 0; i < report->n_wanted_access; i++) {
+		const Pb__AccessFacts *question = report->wanted_access[i];
+		bool is_host_path = tie_is_host_path(question->name);
+		/* The managers would refuse, and record an attempt that the operator has not made. */
+		bool is_forbidden = is_read_only ? is_host_path || *question->subpath != 0
+						 : is_host_path && client_is_scoped(client);
+
+		if (!is_forbidden && question->node_id != 0)
+			ask_about_access(list, question, terms->n_access);
+		msg_add(&terms->access, &terms->n_access, msg_clone(&question->base));
+	}
+	/* The first wish is always for an image, so this need not be a part of every deploy. */
+	terms->answers_access |= report->n_wanted_images > 0;
+}
+
 /* ---- all wishes ---- */
 
 /* Puts each node's volumes side by side, since they share a call. */
@@ -274,6 +353,7 @@ void risk_facts_answer(struct client *client, bool is_read_only, const Pb__RiskR
 		      compare_data);
 	for (size_t i = first_data; i < terms->n_data; i++)
 		ask_about_data(client, is_read_only, terms->data[i], i, &list);
+	add_access_questions(client, is_read_only, report, terms, &list);
 	make_calls(client, &list);
 	for (size_t i = 0; i < list.n_items; i++) {
 		const struct inquiry *q = &list.items[i];
@@ -282,6 +362,8 @@ void risk_facts_answer(struct client *client, bool is_read_only, const Pb__RiskR
 			continue;
 		if (q->method == METHOD_ImageResolve)
 			take_image_facts(q, terms);
+		else if (is_about_access(q))
+			take_access_facts(q, terms);
 		else if (q->method == METHOD_Volumes)
 			take_volume_facts(client, q, terms);
 		else

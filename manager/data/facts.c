@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/access.h"
 #include "proto/msg.h"
 
 /* Answers count too, so that the rounds of wishes end. Past these limits, a review guesses. */
@@ -19,8 +20,8 @@ static struct ordered_map_key data_key(const char *name, uint64_t node_id)
 
 static int check_terms(const Pb__RiskTerms *t, struct sw_error *err)
 {
-	const size_t lengths[] = {t->n_accepted, t->n_images,        t->n_data,       t->n_carries,
-				  t->n_files,    t->n_former_stacks, t->n_image_lines};
+	const size_t lengths[] = {t->n_accepted, t->n_images,        t->n_data,        t->n_carries,
+				  t->n_files,    t->n_former_stacks, t->n_image_lines, t->n_access};
 	bool is_too_big = protobuf_c_message_get_packed_size(&t->base) > TERMS_MAX_BYTES;
 
 	for (size_t i = 0; i < SW_COUNT(lengths); i++)
@@ -97,9 +98,53 @@ bool review_copy_is_written(struct data_review *r, const Pb__VolumeCopy *c)
 	return !c->unchanged && review_ask_if_written(r, c->name, c->node_id);
 }
 
+static bool is_same_user(const Pb__ProgramUser *a, const Pb__ProgramUser *b)
+{
+	if (a == NULL || b == NULL || a->n_group_add != b->n_group_add)
+		return false;
+	for (size_t i = 0; i < a->n_group_add; i++)
+		if (!sw_streq(a->group_add[i], b->group_add[i]))
+			return false;
+	return sw_streq(a->image, b->image) && sw_streq(a->user, b->user);
+}
+
+static const Pb__AccessFacts *find_access(Pb__AccessFacts *const *list, size_t n,
+					  const Pb__AccessFacts *question)
+{
+	for (size_t i = 0; i < n; i++) {
+		const Pb__AccessFacts *f = list[i];
+		bool is_same_data = f->node_id == question->node_id &&
+				    sw_streq(f->name, question->name) &&
+				    sw_streq(f->subpath, question->subpath);
+
+		if (is_same_data && is_same_user(f->before, question->before) &&
+		    is_same_user(f->after, question->after))
+			return f;
+	}
+	return NULL;
+}
+
+const Pb__AccessFacts *review_ask_access(struct data_review *r, const Pb__AccessFacts *question)
+{
+	Pb__RiskReport *report = r->report;
+
+	/* An older client would repeat its call for ever, and never answer. */
+	if (r->terms == NULL || !r->terms->answers_access)
+		return NULL;
+	const Pb__AccessFacts *answer = find_access(r->terms->access, r->terms->n_access, question);
+	bool may_ask = r->terms->n_access + report->n_wanted_access < ACCESS_QUESTIONS_MAX;
+
+	if (answer == NULL && may_ask &&
+	    find_access(report->wanted_access, report->n_wanted_access, question) == NULL)
+		msg_add(&report->wanted_access, &report->n_wanted_access,
+			msg_clone(&question->base));
+	return answer;
+}
+
 bool review_wants_facts(const struct data_review *r)
 {
-	return r->report->n_wanted_images > 0 || r->report->n_wanted_data > 0;
+	return r->report->n_wanted_images + r->report->n_wanted_data + r->report->n_wanted_access >
+	       0;
 }
 
 /* ---- places, which depend on those facts ---- */

@@ -66,9 +66,12 @@ static void judge_service(struct data_review *r, const Pb__Service *old, const P
 	for (size_t i = 0; i < places_count(before); i++) {
 		const struct place *p = places_nth(before, i);
 
-		if (p->is_writable && data_mark_at(old->spec, p->target) != DATA_SCRATCH &&
-		    is_lost(p, before, after))
+		if (!p->is_writable || data_mark_at(old->spec, p->target) == DATA_SCRATCH)
+			continue;
+		if (is_lost(p, before, after))
 			judge_place(r, old, p);
+		else
+			user_change_judge_global(r, p, old, new);
 	}
 }
 

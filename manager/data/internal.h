@@ -14,6 +14,8 @@ const Pb__ImageFacts *review_ask_image(struct data_review *r, const char *image)
 bool review_ask_if_written(struct data_review *r, const char *name, uint64_t node_id);
 /** Likewise, but what the managers know already is not asked. */
 bool review_copy_is_written(struct data_review *r, const Pb__VolumeCopy *c);
+/** Returns the caller's answer to the question. If there is none yet, asks for one and returns NULL. */
+const Pb__AccessFacts *review_ask_access(struct data_review *r, const Pb__AccessFacts *question);
 /** Returns the places of a slot as the store has them. They are valid until review_compare ends. */
 const struct places *review_places_before(struct data_review *r, const Pb__Service *s,
 					  uint32_t slot);
@@ -77,5 +79,13 @@ void newer_backups_find(struct data_review *r);
 /** For data that stays with a service: judges what the service's next image will make of it. */
 void image_change_judge(struct data_review *r, const Pb__DataPlace *was, const Pb__VolumeCopy *c,
 			const Pb__Service *next);
+/** Likewise, for the service's next user. `old` is NULL if `was` is all that is left of the service. */
+void user_change_judge(struct data_review *r, const Pb__DataPlace *was, const Pb__VolumeCopy *c,
+		       const Pb__Service *old, const Pb__Service *next);
+/** The same for what a global service has at `was` on each node. */
+void user_change_judge_global(struct data_review *r, const struct place *was,
+			      const Pb__Service *old, const Pb__Service *next);
+/** Adds to a former place what user_change_judge needs once the service is gone. */
+void user_change_note(const struct data_review *r, const Pb__Service *s, Pb__DataPlace *place);
 /** Ends the records of absence of all data that a changed service begins to mount. */
 void left_behind_note_returns(struct data_review *r);

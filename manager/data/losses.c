@@ -98,6 +98,14 @@ static bool is_renewed(const struct data_review *r, const struct sighting *was, 
 	return r->renews_volumes && (is_inherited || volume_name_is_anonymous(was->copy->name));
 }
 
+static void record_former_place(struct data_review *r, const struct sighting *was)
+{
+	sw_automsg Pb__DataPlace *place = msg_clone_of(Pb__DataPlace, was->place);
+
+	user_change_note(r, was->service, place);
+	left_behind_add_former_place(r->tx, was->copy, place);
+}
+
 /* A removed service's place is on record until the deploy that gives it an heir, or brings it back. */
 static void judge(struct search *search, const struct sighting *was, bool is_inherited)
 {
@@ -105,10 +113,12 @@ static void judge(struct search *search, const struct sighting *was, bool is_inh
 	const Pb__Service *heir = find_heir(search, was);
 	const size_t n_losses = r->losses.n;
 
-	if (heir != NULL && !is_renewed(r, was, is_inherited))
+	if (heir != NULL && !is_renewed(r, was, is_inherited)) {
 		loss_judge(search, was, heir);
+		user_change_judge(r, was->place, was->copy, was->service, heir);
+	}
 	if (heir == NULL && was->absence == ABSENCE_NEW)
-		left_behind_add_former_place(r->tx, was->copy, was->place);
+		record_former_place(r, was);
 	if (heir != NULL && was->absence == ABSENCE_EARLIER &&
 	    !review_leaves_out_namesake(r, was->place))
 		left_behind_drop_former_place(r->tx, was->copy, was->place->service,

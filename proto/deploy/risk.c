@@ -14,11 +14,14 @@ const char *risk_code(Pb__RiskKind kind)
 		[PB__RISK_KIND__RISK_MISSING_FILE] = "missing-file",
 		[PB__RISK_KIND__RISK_NEWER_BACKUP] = "newer-backup",
 		[PB__RISK_KIND__RISK_REPLACES_DATA] = "replaces-data",
+		[PB__RISK_KIND__RISK_UNWRITABLE_DATA] = "unwritable-data",
 		[PB__RISK_KIND__RISK_CANNOT_START] = "cannot-start",
 	};
 
 	/* A later release may know more kinds. */
-	return codes[(size_t)kind < SW_COUNT(codes) ? kind : PB__RISK_KIND__RISK_UNKNOWN];
+	bool is_known = (size_t)kind < SW_COUNT(codes) && codes[kind] != NULL;
+
+	return codes[is_known ? kind : PB__RISK_KIND__RISK_UNKNOWN];
 }
 
 char *obstacle_describe(const Pb__Obstacle *o, const char *cause)

@@ -200,6 +200,36 @@ check "which works" laptop service update --force db_db
 check "it goes" laptop down -v
 ctl n1 node update --availability pause n1 >/dev/null
 
+echo "== another user"
+mkdir ../users && cd ../users || exit
+check "an image that runs as root is published" publish tool:1 'ENV V=1'
+check "the next one has a user of its own" publish tool:2 'RUN echo app:x:1500:1500::/:/bin/sh >>/etc/passwd\nUSER app'
+mounts='volumes: ["rows:/data", "./files:/files", "jobs:/read:ro"]'
+write_project users "app: {<<: *app, image: $registry/tool:1, $mounts}" 'db: {<<: *app, volumes: ["queue:/data", /own]}'
+check "the first is deployed" up
+check "root writes" inside users_app 'echo row | tee /data/log /files/log'
+check "another service has dropped its privileges" inside users_db 'mkdir /data/pg /data/lost+found; echo row >/data/pg/log; chown -R 999 /data/pg; chmod 700 /data/*'
+write_project users "app: {<<: *app, image: $registry/tool:2, $mounts}" 'db: {<<: *app, volumes: ["queue:/data", /own]}'
+risk='unwritable-data: .*from user root to app, .*users_rows.*/data/log belongs to 0:0, with mode 644'
+check "the image's user is named" refuses up --refuse-risks
+check "also for the folder" was_told 'unwritable-data: .*users:./files'
+check "the advice stops the service" follow_advice 'swarmctl compose stop [^"]+'
+check "and changes the owner" follow_advice 'swarmctl compose run [^"]+'
+check "that ends the risk" up --refuse-risks
+check "the new user writes" inside users_app 'echo row | tee -a /data/log /files/log /data/new'
+write_project users "app: {<<: *app, image: $registry/tool:2, $mounts}" 'db: {<<: *app, user: "999", volumes: ["queue:/data", /own]}'
+check "a user who owns the files is no risk" up --dry-run --refuse-risks
+check "root writes to an anonymous volume" inside users_db 'echo row >/own/log'
+risk='unwritable-data: .*from user root to 999, .*/own/log'
+check "then that user is named" refuses up --refuse-risks
+check "the advice works in the running container" follow_advice 'swarmctl exec [^"]+'
+check "and ends the risk" up --refuse-risks
+check "the project is taken down" laptop down
+write_project users "app: {<<: *app, image: $registry/tool:2, user: nobody, $mounts}"
+risk='unwritable-data: .*from user app to nobody'
+check "its user is remembered" refuses up --refuse-risks
+check "it goes" laptop down -v
+
 echo "== false alarms"
 mkdir -p ../app/conf && cd ../app || exit
 echo setting >conf/file

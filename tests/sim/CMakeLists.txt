@@ -58,6 +58,7 @@ sw_simulation(entry 1 30 entry_sim)
 sw_simulation(scope 1 500 scope_sim)
 sw_simulation(risks 1 100 risk_sim) # 50 edits each
 sw_simulation(risks.partial 100000 100 risk_sim)
+sw_simulation(risks.users 200000 50 risk_sim)
 sw_simulation(volume 1 30 volume_sim)
 sw_test(sim.project sim project_sim --seeds 1 --from 1 --one-in 41)
 sw_test(sim.project.more seeds project_sim --seeds 3 --from 2 --one-in 41)

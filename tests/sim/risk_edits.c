@@ -58,6 +58,8 @@ static void add_service(struct sw_buf *b, const struct project *p, const char *s
 		    "task { placement { constraints: \"node.hostname==n1\" } "
 		    "container { image: \"app%u:%u\" env: \"SETTING=%u\" ",
 		    r->program, r->release, r->setting);
+	if (r->user != 0)
+		sw_buf_addf(b, "user: \"%u\" ", r->user);
 	for (size_t k = 0; k < MOUNTS_MAX; k++)
 		if (r->mounts[k].source != SOURCE_NONE)
 			add_mount(b, stack, &r->mounts[k], path_of(r->program, k, path));
@@ -175,6 +177,8 @@ void draw_edit(struct sim *s)
 		*r = draw_role(s);
 		return;
 	}
+	if (s->changes_users && draw(s, 3) == 0)
+		r->user = draw(s, N_USERS);
 	switch (draw(s, 12)) {
 	case 0:
 		r->exists = count_roles(&s->file) == 1;

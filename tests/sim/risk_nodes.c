@@ -56,6 +56,7 @@ struct view view_of(const Pb__Service *service, const Pb__TaskSpec *spec)
 			 .name = strtoul(strrchr(service->spec->name, 's') + 1, NULL, 10)};
 	bool has_home = false;
 
+	v.user = (unsigned)strtoul(spec->container->user, NULL, 10);
 	for (size_t i = 0; i < spec->container->n_mounts; i++) {
 		const Pb__Mount *m = spec->container->mounts[i];
 		struct sight *sight = add_sight(&v, m->target, home);
@@ -114,6 +115,7 @@ static void finish_copies(struct sim *s, struct store_tx *tx, const Pb__VolumeGr
 
 			to->last_write = data_on(s, g->primary_id, m->copy_from)->last_write;
 			to->origin = to->last_write;
+			to->owners = data_on(s, g->primary_id, m->copy_from)->owners;
 			to->last_start = ++s->clock;
 			to->first_write = to->first_write ?: s->clock;
 		}
@@ -188,8 +190,9 @@ static bool play_nodes(struct sim *s)
 	return has_acted;
 }
 
-static void write_to(struct data *d, uint64_t clock)
+static void write_to(struct data *d, unsigned user, uint64_t clock)
 {
+	d->owners |= 1U << user;
 	d->first_write = d->first_write ?: clock;
 	d->last_write = clock;
 }
@@ -205,7 +208,8 @@ static void let_programs_write(struct sim *s)
 
 		for (size_t i = 0; i < v.n; i++)
 			if (v.sights[i].writes && sw_hash_str(v.sights[i].name) % 4 != 0)
-				write_to(data_on(s, t->node_id, v.sights[i].name), ++s->clock);
+				write_to(data_on(s, t->node_id, v.sights[i].name), v.user,
+					 ++s->clock);
 	}
 }
 

@@ -12,10 +12,12 @@
 #include "tests/sim/sim_seeds.h"
 
 #include <inttypes.h>
+#include <sys/stat.h>
 
 enum { N_EDITS = 50, NODE = 1, ROUNDS_MAX = 4 };
 enum {
-	FIRST_SEED_WITH_TWO_STEPS = 100000
+	FIRST_SEED_WITH_TWO_STEPS = 100000,
+	FIRST_SEED_WITH_USERS = 200000,
 }; /* so that the lower seeds stay the lives that they are */
 
 #define FAULT(s, ...) (sw_buf_addf(&(s)->log, "FAULT: " __VA_ARGS__), false)
@@ -47,6 +49,29 @@ static int call(struct sim *s, build_tx_fn build, const void *request, void *rep
 	return rc;
 }
 
+static void resolve_user(Pb__ProgramUser *u)
+{
+	u->is_resolved = true;
+	u->uid = (uint32_t)strtoul(u->user, NULL, 10);
+}
+
+static Pb__AccessFacts *answer_access(struct sim *s, const Pb__AccessFacts *question)
+{
+	Pb__AccessFacts *f = msg_clone_of(Pb__AccessFacts, question);
+
+	resolve_user(f->before);
+	resolve_user(f->after);
+	for (unsigned user = 0; user < N_USERS; user++) {
+		Pb__OwnedFiles files = PB__OWNED_FILES__INIT;
+
+		files.uid = user;
+		files.mode = S_IFREG | 0644;
+		if (data_on(s, f->node_id, f->name)->owners & 1U << user)
+			msg_add(&f->files, &f->n_files, msg_clone(&files.base));
+	}
+	return f;
+}
+
 static void answer_wishes(struct sim *s, const Pb__RiskReport *report, Pb__RiskTerms *terms)
 {
 	char path[NAME_SIZE];
@@ -66,6 +91,10 @@ static void answer_wishes(struct sim *s, const Pb__RiskReport *report, Pb__RiskT
 		f->is_unwritten = data_on(s, f->node_id, f->name)->last_write == 0;
 		msg_add(&terms->data, &terms->n_data, f);
 	}
+	for (size_t i = 0; i < report->n_wanted_access; i++)
+		msg_add(&terms->access, &terms->n_access,
+			answer_access(s, report->wanted_access[i]));
+	terms->answers_access |= report->n_wanted_images > 0;
 }
 
 /* A deploy or a rollback, as a client repeats it. */
@@ -115,7 +144,7 @@ static int ask(struct sim *s, struct attempt *a)
 		const Pb__RiskReport *report = a->reply->risk_report;
 
 		assert_true(!report->is_held || s->world->log_index == index);
-		if (report->n_wanted_images + report->n_wanted_data == 0)
+		if (report->n_wanted_images + report->n_wanted_data + report->n_wanted_access == 0)
 			return 0;
 		answer_wishes(s, report, a->terms);
 	}
@@ -332,10 +361,59 @@ static bool names_data(const Pb__RiskReport *report, const char *name)
 	return false;
 }
 
+static bool is_locked_out(const struct past *p, const struct view *before, const struct view *now,
+			  const char *name)
+{
+	const struct sight *was = find_name(before, name), *still = find_name(now, name);
+
+	if (was == NULL || still == NULL || !still->writes || now->user == 0)
+		return false;
+	unsigned writable = before->user == 0 ? ~0U : 1U << before->user;
+
+	return (data_then(p, name).owners & writable & ~(1U << now->user)) != 0;
+}
+
+static bool names_lockout(const Pb__RiskReport *report, const char *service, const char *name)
+{
+	for (size_t i = 0; i < report->n_risks; i++) {
+		const Pb__Risk *risk = report->risks[i];
+
+		if (risk->kind == PB__RISK_KIND__RISK_UNWRITABLE_DATA &&
+		    sw_streq(risk->service, service) && sw_streq(risk->data, name))
+			return true;
+	}
+	return false;
+}
+
+/* Only a program that keeps its service's name must be recognized. */
+static bool judge_users(struct sim *s, const struct past *p, const Pb__RiskReport *report)
+{
+	bool is_right = true;
+
+	for (unsigned program = 1; program <= s->n_programs; program++) {
+		const struct view *before = &s->views[program], now = view_of_program(s, program);
+
+		for (size_t i = 0; before->name == now.name && i < now.n; i++) {
+			const char *name = now.sights[i].name;
+			const struct sight *was = find_name(before, name);
+			bool is_named =
+				names_lockout(report, find_program(s, program)->spec->name, name);
+			bool is_real = is_locked_out(p, before, &now, name);
+
+			s->n_risks += is_named;
+			if (is_real && was->writes && !is_named)
+				is_right = FAULT(s, "%s became unwritable unnamed\n", name);
+			if (is_named && !is_real && was != NULL)
+				is_right = FAULT(s, "a false alarm about the user of %s\n", name);
+		}
+	}
+	return is_right;
+}
+
 static bool judge_report(struct sim *s, const struct past *p, const Pb__RiskReport *report)
 {
 	struct sw_strmap verdicts = judge_outcome(s, p);
-	bool is_right = true;
+	bool is_right = judge_users(s, p, report);
 
 	for (size_t i = 0; i < verdicts.n_entries; i++) {
 		const struct sw_strmap_entry *e = &verdicts.entries[i];
@@ -681,6 +759,7 @@ static bool run(void *arg, uint64_t seed)
 	(void)arg;
 	sw_rand_init(&s.rand, seed);
 	s.takes_two_steps = seed >= FIRST_SEED_WITH_TWO_STEPS;
+	s.changes_users = seed >= FIRST_SEED_WITH_USERS;
 	draw_project(&s);
 	deploy_first(&s, /* is_neighbor */ true);
 	deploy_first(&s, /* is_neighbor */ false);

@@ -10,6 +10,7 @@
 #include "tests/unit/control_fixture.h"
 
 enum { PROGRAMS_MAX = 64, ROLES_MAX = 6, MOUNTS_MAX = 3, VIEW_MAX = 8, NAME_SIZE = 96 };
+enum { N_USERS = 3 };              /* their IDs begin with root's */
 enum { NEIGHBOR = ROLES_MAX - 1 }; /* the role that the other project has */
 
 enum source {
@@ -30,7 +31,7 @@ struct file_mount {
 struct role {
 	bool exists;
 	unsigned program; /* 0 if the role has never had one */
-	unsigned name, release, setting, replicas;
+	unsigned name, release, setting, replicas, user;
 	struct file_mount mounts[MOUNTS_MAX]; /* one for each of its paths */
 };
 
@@ -45,6 +46,8 @@ struct data {
 	uint64_t last_write; /* 0 if it is empty; a copy has that of its original */
 	uint64_t first_write, last_start;
 	uint64_t origin; /* the last_write that a copy has brought here */
+	unsigned
+		owners; /* a bit for each user who has files there, which only it and root can write */
 };
 
 /** What a program finds under one path. */
@@ -58,6 +61,7 @@ struct view {
 	bool exists;
 	unsigned long name; /* the number in the service's key */
 	uint64_t clock;     /* when the program last had this view */
+	unsigned user;
 	struct sight sights[VIEW_MAX];
 	size_t n;
 };
@@ -67,6 +71,7 @@ struct sim {
 	struct sw_rand rand;
 	struct project file;
 	bool takes_two_steps; /* some releases begin with `run`, or with a deploy of one service */
+	bool changes_users;
 	unsigned n_names, n_programs;    /* how many have been given out */
 	struct view views[PROGRAMS_MAX]; /* of each program, when it last had a service */
 

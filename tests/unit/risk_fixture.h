@@ -55,6 +55,8 @@ static inline const char *call_with_terms(build_tx_fn build, const ProtobufCMess
 		sw_buf_addf(&said, "wants %s\n", report->wanted_images[i]);
 	for (size_t i = 0; i < report->n_wanted_data; i++)
 		sw_buf_addf(&said, "wants %s\n", report->wanted_data[i]->name);
+	for (size_t i = 0; i < report->n_wanted_access; i++)
+		sw_buf_addf(&said, "wants the owners of %s\n", report->wanted_access[i]->name);
 	return sw_buf_str(&said);
 }
 
