@@ -23,6 +23,7 @@ static const struct {
 	{"container stats", "top"},
 	{"container", ""},
 	{"swarm", ""},
+	{"system df", "node df"},
 	{"system events", "events"},
 	{"system info", "info"},
 	{"compose --version", "compose version"},
@@ -95,8 +96,6 @@ static const struct {
 	{"stop",
 	 "use \"swarmctl compose stop\", \"swarmctl service scale SERVICE=0\" or \"" DOCKER_CLI
 	 " stop\""},
-	{"system df",
-	 "use \"swarmctl image ls\" and \"swarmctl volume ls\", or \"" DOCKER_CLI " system df\""},
 	{"system prune",
 	 "a node removes unused images when its disk fills up; "
 	 "to free space now, use \"swarmctl image prune --all\" and \"swarmctl volume prune\""},

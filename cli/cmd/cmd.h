@@ -33,6 +33,7 @@ cmd_handler cmd_host_stop;
 cmd_handler cmd_host_stop_tasks;
 cmd_handler cmd_node_add;
 cmd_handler cmd_node_ls;
+cmd_handler cmd_node_df;
 cmd_handler cmd_node_ps;
 cmd_handler cmd_node_update;
 cmd_handler cmd_node_promote;

@@ -165,8 +165,7 @@ static bool wants_sizes(const struct request *r)
 	return request_bool_param(r, "size") && !r->read_only;
 }
 
-/* `size` is NULL if the container could not be measured. */
-static void add_sizes(json_t *j, json_t *size, const json_t *image)
+void add_container_sizes(json_t *j, json_t *size, const json_t *image)
 {
 	if (size == NULL)
 		return;
@@ -225,7 +224,7 @@ void containers_inspect(struct request *r)
 
 	if (found.is_local && wants_sizes(r))
 		size = await_container_size(r, container_id(found.location.task_id).text, NULL);
-	add_sizes(j, size, image);
+	add_container_sizes(j, size, image);
 	reply_json(r, 200, j);
 }
 
@@ -397,7 +396,7 @@ void containers_list(struct request *r)
 	json_object_foreach (sizes, id, size) {
 		const json_t *pair = json_object_get(to_measure, id);
 
-		add_sizes(json_array_get(pair, 0), size, json_array_get(pair, 1));
+		add_container_sizes(json_array_get(pair, 0), size, json_array_get(pair, 1));
 	}
 	reply_json(r, 200, list);
 }

@@ -42,6 +42,8 @@ const Pb__ContainerChangesReply *await_changes(struct request *r, uint64_t task_
  * written, or NULL if it is gone or has no files. `unused` may be NULL.
  */
 json_t *await_container_size(struct request *r, const char *id, json_t *unused);
+/** Adds SizeRw and SizeRootFs to a container. `size` is that result; it and `image` may be NULL. */
+void add_container_sizes(json_t *j, json_t *size, const json_t *image);
 /** Returns the node's host name, or else its ID. The caller frees the result, which may be NULL. */
 char *await_node_name(struct request *r, uint64_t node_id);
 /** Returns the container, or fails the request if it is on another node. */
@@ -79,6 +81,8 @@ char *image_name_with_tag(const struct request *r, const char *repository);
 
 /** Returns the volumes of this node and of the cluster, keyed by name. */
 json_t *list_all_volumes(struct request *r);
+/** Measures those of them that this node has, and sets their UsageData.Size. */
+void measure_volumes(struct request *r, json_t *volumes_by_name);
 
 /* ---- registry.c ---- */
 

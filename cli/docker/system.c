@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "cli/docker/find.h"
 #include "cli/output/human.h"
+#include "proto/container.h"
 
 void system_ping(struct request *r)
 {
@@ -67,15 +68,44 @@ static json_t *image_usage_json(const Pb__ImageSummary *image, const json_t *n_u
 	return j;
 }
 
-/* Sizes are reported for images only. A shared layer is counted in every image that uses it. */
+/* Returns the sizes of the containers' own files, by their IDs. */
+static const json_t *await_container_sizes(struct request *r,
+					   const Pb__Container *const *containers)
+{
+	sw_autojson json_t *ids = json_object();
+
+	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL; i++)
+		json_object_set_new(ids, container_id(containers[i]->assignment->task->id).text,
+				    json_null());
+	return await_each(r, ids, await_container_size);
+}
+
+static json_t *container_usage_json(struct request *r, const Pb__Container *c, const json_t *sizes,
+				    const json_t *images_by_id)
+{
+	json_t *j = docker_container_summary(c, NULL, sw_wall_ms(), &r->json_context);
+
+	add_container_sizes(j, json_object_get(sizes, container_id(c->assignment->task->id).text),
+			    json_object_get(images_by_id, c->image_id));
+	return j;
+}
+
+/* A shared layer is counted in every image that uses it. */
 void system_df(struct request *r)
 {
 	const Pb__ImageListReply *images = list_local_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
 	sw_autojson json_t *volumes = list_all_volumes(r), *n_users_by_id = json_object();
+	sw_autojson json_t *images_by_id = json_object();
+	const json_t *sizes = NULL;
 	json_t *j, *volume;
 	const char *name;
 
+	/* Measuring is slow, so read-only clients can't ask for it. */
+	if (!r->read_only) {
+		measure_volumes(r, volumes);
+		sizes = await_container_sizes(r, containers);
+	}
 	if (!request_can_continue(r))
 		return;
 	j = json_pack("{s[]s[]s[]s[]}", "Images", "Containers", "Volumes", "BuildCache");
@@ -85,13 +115,14 @@ void system_df(struct request *r)
 		json_object_set_new(n_users_by_id, (*c)->image_id, json_integer(n + 1));
 	}
 	for (size_t i = 0; i < images->n_images; i++) {
-		json_array_append_new(json_at_path(j, "Images"),
-				      image_usage_json(images->images[i], n_users_by_id));
+		json_t *image = image_usage_json(images->images[i], n_users_by_id);
+
+		json_object_set(images_by_id, images->images[i]->id, image);
+		json_array_append_new(json_at_path(j, "Images"), image);
 	}
 	for (size_t i = 0; containers[i] != NULL; i++)
 		json_array_append_new(json_at_path(j, "Containers"),
-				      docker_container_summary(containers[i], NULL, sw_wall_ms(),
-							       &r->json_context));
+				      container_usage_json(r, containers[i], sizes, images_by_id));
 	json_object_foreach (volumes, name, volume) {
 		json_array_append(json_at_path(j, "Volumes"), volume);
 	}

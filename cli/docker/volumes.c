@@ -113,6 +113,32 @@ json_t *list_all_volumes(struct request *r)
 	return list_volumes(r, NULL);
 }
 
+void measure_volumes(struct request *r, json_t *volumes_by_name)
+{
+	Pb__VolumesRequest req = PB__VOLUMES_REQUEST__INIT;
+	const char *name;
+	json_t *volume;
+
+	req.measures_disk = true;
+	const Pb__NodeUsage *sizes =
+		await_rpc_with_timeout(r, METHOD_NodeVolumes, &req, 0 /* no timeout */);
+
+	if (sizes == NULL)
+		return;
+	/* As in Docker, a volume with options has no size. One that was never mounted here is empty. */
+	json_object_foreach (volumes_by_name, name, volume)
+		if (json_object_size(json_at_path(volume, "Options")) == 0)
+			set_json_at_path(volume, "UsageData.Size", json_integer(0));
+	for (size_t i = 0; i < sizes->n_volumes; i++) {
+		json_t *size =
+			json_at_path(json_object_get(volumes_by_name, sizes->volumes[i]->name),
+				     "UsageData.Size");
+
+		if (size != NULL && json_integer_value(size) == 0)
+			json_integer_set(size, (json_int_t)sizes->volumes[i]->n_bytes);
+	}
+}
+
 static json_t *find_volume(struct request *r, const char *name)
 {
 	sw_autojson json_t *volumes_by_name = list_volumes(r, name);

@@ -116,6 +116,12 @@ check "'image prune' keeps recent images" \
 check "'image prune' deletes only the unused image" \
 	output_is 1 grep -c '^deleted' < <(via_node n4 docker_cli image prune -af)
 check "'system df' counts the images" output_matches '^Images +2 +1 ' docker_cli system df
+check "a container writes to itself, and to a volume" docker_cli run --name filler -v filled:/v busybox \
+	sh -c 'head -c 6000000 /dev/zero >/x; head -c 3000000 /dev/zero >/v/x'
+check "'system df -v' has the size of the first" output_matches ' 6MB .* filler$' docker_cli system df -v
+check "and of the second" output_matches '^filled +1 +3[.0-9]*MB' docker_cli system df -v
+check "the container is removed" docker_cli rm filler
+check "and the volume" within 10 docker_cli volume rm filled
 mkdir "$work_dir/app"
 echo hello >"$work_dir/app/text"
 printf 'FROM busybox\nARG WHO\nCOPY text /\nRUN echo "made for $WHO"\nCMD ["cat", "/text"]\n' \

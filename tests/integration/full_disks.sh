@@ -31,6 +31,7 @@ start_disk_filler greedy --constraint node.hostname==n1
 check "a task fills the disk on n1" within 20 is_full n1
 check "the node reports its full disk" within 3 \
 	output_matches "disk on node n1 is full: task greedy[.]1 takes up" ctl n1 node inspect n1
+check "node df works there, and names the container" output_matches "^n1 +container +greedy[.]1[.].*MB" ctl n1 node df n1
 if [ "$n_managers" -gt 1 ]; then
 	check "the cluster still accepts writes" \
 		ctl n1 service create -q -d --name more busybox sleep 100000
