@@ -8,6 +8,7 @@
 #include "manager/store/task_requests.h"
 #include "manager/volumes/carry.h"
 #include "proto/compose_rules.h"
+#include "proto/condition/task.h"
 #include "proto/deploy/fate.h"
 #include "proto/msg.h"
 #include "proto/replacement.h"
@@ -188,15 +189,16 @@ static bool has_changed_hook(const struct store_tx *tx, const Pb__Service *s)
 	return false;
 }
 
-static bool has_recreated_dependency(const struct store_tx *tx, const Pb__Service *s)
+/* Returns the name of one with `restart: true`, or NULL. */
+static const char *find_recreated_dependency(const struct store_tx *tx, const Pb__Service *s)
 {
 	for (size_t i = 0; i < s->spec->n_depends_on; i++) {
 		const Pb__Dependency *dependency = s->spec->depends_on[i];
 
 		if (dependency->restart && is_recreated(tx, find_existing(tx, dependency->service)))
-			return true;
+			return dependency->service;
 	}
-	return false;
+	return NULL;
 }
 
 static bool has_recreated_anchor(const struct store_tx *tx, const Pb__Service *s)
@@ -263,7 +265,7 @@ static enum fate find_fate(const struct deployment *d, const Pb__Service *s)
 		.is_selected = deployment_selects(d, s->spec),
 		.never_recreates = never_recreates(d),
 		.anchor_is_recreated = has_recreated_anchor(tx, s),
-		.dependency_is_recreated = has_recreated_dependency(tx, s),
+		.dependency_is_recreated = find_recreated_dependency(tx, s) != NULL,
 		.deployed_fingerprint = deployed != NULL ? deployed->fingerprint : 0,
 		.wanted_fingerprint = wanted_fingerprint(d, s),
 	};
@@ -436,6 +438,36 @@ static void note_scaling(const Pb__Service *old, const Pb__ServiceSpec *spec,
 				    (unsigned long long)spec->replicas));
 }
 
+static bool has_running_task(const struct store *store, const Pb__Service *s)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_service_task(store, s->id, &it)) != NULL;)
+		if (task_is_serving(t))
+			return true;
+	return false;
+}
+
+/* As in Compose, `up db` does not restart the dependents that a plain `up` would. */
+static void note_left_out_dependent(const struct deployment *d, const Pb__Service *s)
+{
+	if (deployment_selects(d, s->spec) || redeploy_gives_new_tasks(d->tx, s) ||
+	    service_is_job(s))
+		return;
+	const char *dependency = find_recreated_dependency(d->tx, s);
+
+	if (dependency == NULL || !has_running_task(d->store, s))
+		return;
+	sw_autofree char *prefix = sw_asprintf("%s_", d->spec->name);
+
+	msg_add(&d->reply->notes, &d->reply->n_notes,
+		sw_asprintf(
+			"Service %s is not restarted along with %s, because the command leaves it "
+			"out. To restart it, run: swarmctl compose restart %s",
+			s->spec->name, dependency,
+			sw_skip_prefix(s->spec->name, prefix) ?: s->spec->name));
+}
+
 void redeploy_order_updates(struct deployment *d)
 {
 	const Pb__StackSpec *spec = d->spec;
@@ -460,6 +492,7 @@ void redeploy_order_updates(struct deployment *d)
 		if (s == NULL)
 			continue;
 		note_scaling(store_service(d->store, s->id), s->spec, d->reply);
+		note_left_out_dependent(d, s);
 		if (s->update != NULL && s->update->started_ms == store_tx_now(tx) &&
 		    store_tx_changes_object(tx, PB__KIND__KIND_SERVICE, s->id) &&
 		    store_has_feature(d->store, FEATURE_STACK_UPDATES))

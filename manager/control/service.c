@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "manager/certs/requests.h"
 #include "manager/control/adopted_ports.h"
+#include "manager/control/database_ports.h"
 #include "manager/control/image_tags.h"
 #include "manager/control/secret_variables.h"
 #include "manager/control/take_over.h"
@@ -601,6 +602,8 @@ int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const Prot
 	}
 	id_reply->id = ctl_create_service(c, tx, spec, stack_id);
 	ctl_warn_about_own_ports(c->env.store, r->spec, &id_reply->warnings, &id_reply->n_warnings);
+	database_ports_add_warnings(c->env.store, r->spec, &id_reply->warnings,
+				    &id_reply->n_warnings);
 	warn_about_service(c, tx, id_reply);
 	certs_retry_service(tx, r->spec);
 	image_tags_follow_deploy(c, tx, r->spec);
@@ -680,6 +683,8 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 	ctl_keep_anonymous_volumes(old->spec, spec);
 	ctl_undo_cosmetic_changes(old->spec, spec);
 	ctl_warn_about_own_ports(c->env.store, r->spec, &id_reply->warnings, &id_reply->n_warnings);
+	database_ports_add_warnings(c->env.store, r->spec, &id_reply->warnings,
+				    &id_reply->n_warnings);
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
 	warn_about_service(c, tx, id_reply);
 	certs_retry_service(tx, r->spec);

@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "manager/control/compose_checks.h"
 #include "manager/control/compose_labels.h"
+#include "manager/control/database_ports.h"
 #include "manager/control/orphan_ports.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/stack_checks.h"
@@ -184,6 +185,7 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	ctl_normalize_ports(d->store, copy);
 	ctl_warn_about_own_ports(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
+	database_ports_add_warnings(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
 	rc = ctl_resolve_names(d->tx, copy, err);
 	if (rc != 0) {
 		msg_free(&copy->base);
