@@ -28,6 +28,14 @@ void remarks_add(struct remarks *r, const char *text, uint64_t version)
 		remarks_print(r, NULL);
 }
 
+void remarks_add_silently(struct remarks *r, const char *text)
+{
+	if (!r->are_held)
+		return;
+	sw_grow(r->items, r->capacity, r->n_items + 1);
+	r->items[r->n_items++] = (struct remark){NULL, sw_hash_str(text)};
+}
+
 void remarks_add_about_build(struct remarks *r, const char *text)
 {
 	remarks_add(r, text, 0);

@@ -19,6 +19,8 @@ void remarks_fini(struct remarks *r);
 
 /** `text` has whole lines. With another `version`, the same text counts as new. */
 void remarks_add(struct remarks *r, const char *text, uint64_t version);
+/** Has a held remark remembered without printing it, because its cause is deployed already. */
+void remarks_add_silently(struct remarks *r, const char *text);
 /** Such a remark explains no failure after the build, so only the next remarks_print may print it. */
 void remarks_add_about_build(struct remarks *r, const char *text);
 /** Prints those that are neither in `known`, which may be NULL, nor printed yet. */

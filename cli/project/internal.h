@@ -86,6 +86,8 @@ void former_name_find(struct sending *s);
 /* sources.c */
 void sources_find(struct sending *s);
 void sources_free(struct sending *s);
+/** Returns the deployed spec of the service with that full name, or NULL. */
+const Pb__ServiceSpec *sources_find_deployed(const struct sending *s, const char *name);
 bool source_is_mounted_by(const struct source *source, const Pb__Mount *m);
 /** Whether containers can write to the source, or to something in or around it. */
 bool source_is_shared(const struct sending *s, const struct source *source);
@@ -103,6 +105,10 @@ int sources_decide(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 int sources_read(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 /** Reads the files, unless that has been done. */
 int source_build_pack(struct source *source, struct sw_error *err) SW_MUST_CHECK;
+
+/* links.c */
+/** Warns of sent links that lead out of all of the service's mounts. Its mounts must be rewritten. */
+void links_check(const struct sending *s, const Pb__ServiceSpec *service);
 
 /* upload.c */
 /** Sets the sources' `surveys`, in one round trip. For an unchanged project, nothing else is needed. */

@@ -250,8 +250,10 @@ static int send_sources(struct sending *s, struct sw_error *err)
 			fprintf(reporter_progress(s->out), "Sent %s (%s)\n",
 				s->sources[i].shown_name, human_size(s->n_bytes_sent, size));
 	}
-	for (size_t i = 0; rc == 0 && i < s->stack->spec->n_services; i++)
+	for (size_t i = 0; rc == 0 && i < s->stack->spec->n_services; i++) {
 		rewrite_mounts(s, s->stack->spec->services[i]);
+		links_check(s, s->stack->spec->services[i]);
+	}
 	return rc;
 }
 

@@ -5,6 +5,7 @@
 #include "base/path.h"
 #include "base/portable.h"
 #include "base/str.h"
+#include "proto/access.h"
 #include "proto/container.h"
 #include "proto/project_mount.h"
 
@@ -74,7 +75,7 @@ static void examine(const struct sending *s, struct source *source)
 	source->name = relative_name(s->stack->project_dir, target, &unused);
 }
 
-static const Pb__ServiceSpec *find_deployed(const struct sending *s, const char *name)
+const Pb__ServiceSpec *sources_find_deployed(const struct sending *s, const char *name)
 {
 	for (size_t i = 0; i < s->facts->services.n_items; i++)
 		if (sw_streq(((const Pb__Service *)s->facts->services.items[i])->spec->name, name))
@@ -100,13 +101,6 @@ static void find_former_path(struct source *source, const Pb__Mount *m,
 	}
 }
 
-static bool is_root(const char *user)
-{
-	sw_autofree char *name = sw_strndup(user, strcspn(user, ":"));
-
-	return *name == 0 || sw_streq(name, "0") || sw_streq(name, "root");
-}
-
 static void note_mounts(const struct sending *s, struct source *source,
 			const Pb__ServiceSpec *service)
 {
@@ -119,9 +113,9 @@ static void note_mounts(const struct sending *s, struct source *source,
 		source->may_create |= m->create_host_path;
 		if (m->read_only)
 			continue;
-		deployed = find_deployed(s, service->name);
+		deployed = sources_find_deployed(s, service->name);
 		source->is_written = true;
-		source->has_named_writer |= !is_root(service->task->container->user);
+		source->has_named_writer |= !access_user_is_root(service->task->container->user);
 		source->has_other_writers |= deployed != NULL || service->replicas != 1 ||
 					     service->mode == PB__SERVICE_MODE__GLOBAL ||
 					     service->mode == PB__SERVICE_MODE__GLOBAL_JOB;
@@ -190,7 +184,7 @@ bool source_is_shared(const struct sending *s, const struct source *source)
 			return true;
 	/* Services that this deploy leaves alone go on writing. */
 	for (char **name = s->stack->omitted_services; name != NULL && *name != NULL; name++) {
-		const Pb__ServiceSpec *service = find_deployed(s, *name);
+		const Pb__ServiceSpec *service = sources_find_deployed(s, *name);
 
 		for (size_t i = 0; service != NULL && i < service->task->container->n_mounts; i++)
 			if (!service->task->container->mounts[i]->read_only &&

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 100 s
 # Tests `up` and `down` from a laptop: builds, addresses, single services, orphans and volumes.
 set -uo pipefail
 LAB=${LAB:-updown}
@@ -121,6 +121,8 @@ home=$(nodes_of_service data_db)
 check "its volume moves away" laptop volume move --leave-other-data data_data "n$((3 - ${home#n}))"
 check "cp then refuses" output_matches "data .*(no longer on|not available on) this" not with_data cp db:/data backup
 check "and has made no empty volume" output_matches "^data_data n.$" laptop volume ls --format '{{.Name}} {{.Nodes}}'
+check "a volume that has moved is set aside too" laptop docker-compose -p data -f data.yaml down -v db
+check "with its files" output_is row on_node "n$((3 - ${home#n}))" cat "/var/lib/swarm-lab/$LAB/n$((3 - ${home#n}))/volumes/data_data.kept-1/_data/row"
 echo 'services: {app: {image: busybox, init: true, command: sleep 1000, secrets: [key]}}
 secrets: {key: {file: ./key}}' >key.yaml
 with_key() { laptop compose -p key -f key.yaml "$@"; }
@@ -171,6 +173,37 @@ owners() { laptop exec owners_app stat -c %u:%g "$@" | xargs; } # PATH...
 check "a service with a user gets new volumes" laptop up -d -p owners -f owners.yaml
 check "it owns those whose paths its image lacks" output_is "1000:2000 1000:2000 1000:2000" owners /var/lib/app /anonymous /bare
 check "but not the image's, one that it only reads, or the host's" output_is "0:0 0:0 0:0" owners /tmp /read /bound
+check "it writes to a volume" laptop exec owners_app sh -c 'head -c 3000000 /dev/zero >/bare/x'
+check "node df lists the volume" output_matches "volume +owners_bare +3[.0-9]*MB +owners_app.1" laptop node df "$(nodes_of_service owners_app)"
+check "root writes to the container" laptop exec -u 0 owners_app sh -c 'head -c 9000000 /dev/zero >/x'
+check "node df lists its files" output_matches "container +owners_app.1.[a-z0-9]+ +9[.0-9]*MB +owners_app.1" laptop node df
+mkdir "$work_dir/site" && cd "$work_dir/site" || exit
+mkdir -p le/live/site le/archive/site && echo key >le/archive/site/cert1.pem && ln -s ../../archive/site/cert1.pem le/live/site/cert.pem
+ln -s /dev/stdout le/live/site/log
+write_site() { # MOUNT PORT VERSION
+	echo "x-app: &app {image: busybox, init: true, command: sleep 1000}
+services:
+  db: {<<: *app, command: httpd -f -p 6379, ports: ['$2'], environment: {V: $3}}
+  web: {<<: *app, volumes: ['$1'], depends_on: {db: {condition: service_started, restart: true}}}" >site.yaml
+}
+site_up() { SWARM_MONITOR=0s laptop up -d -p site -f site.yaml "$@" >said 2>&1 || { cat said && false; }; }
+write_site ./le:/le:ro 127.0.0.1:6379:6379 1
+check "a private port, and links that stay in their mount" site_up
+check "draw no warning" output_is "" sed -n /warning/p said
+write_site ./le/live/site:/certs:ro 6379:6379 1
+check "the port is opened, and a part of the folder is mounted" site_up
+check "the port draws a warning" output_is 1 grep -c 'site_db opens port 6379 (Redis) .*firewall.*"127.0.0.1:6379:6379".*port-forward' said
+check "so does the link" output_is 1 grep -c 'le/live/site/cert.pem is a link .* /archive/site/cert1.pem, which is in none of its mounts' said
+write_site ./le/live/site:/certs:ro 6379:6379 2
+check "the database alone is updated" site_up db
+check "the dependent is named" output_is 1 grep -c 'site_web is not restarted along with site_db.*swarmctl compose restart web$' said
+write_site ./le/live/site:/certs:ro 6379:6379 3
+check "both are updated" site_up
+check "nothing is said again" output_is "" sed -n '/warning\|not restarted/p' said
+echo more >le/live/site/README
+check "another file in the folder changes" site_up
+check "which does not repeat the warning" output_is "" sed -n /warning/p said
+cd "$OLDPWD" || exit
 ctl n1 operator create --read-only -o "$PWD/viewer.ctx" viewer >/dev/null
 check "a read-only context can look" output_is "tools-base-1" laptop --context ./viewer.ctx compose ps --format '{{.Name}}' base
 check "but not at processes" output_matches "is read-only: it may not list a task's processes" not laptop --context ./viewer.ctx compose top
