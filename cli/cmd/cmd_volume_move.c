@@ -1,4 +1,5 @@
 /* `volume move`, `volume promote` and `volume adopt`. */
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -159,6 +160,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 		return 0;
 	if (await_data(cli, started, &in_place, err) != 0)
 		return err->code;
+	SW_ASSERT(in_place != NULL);
 	sw_autofree char *name = group_display_name(in_place->group);
 
 	restore_report_own_paths(cli_reporter(cli), in_place);

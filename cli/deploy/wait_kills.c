@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "proto/grace_period.h"
 
-enum { READ_TIMEOUT_MS = 10000, MINUTE_MS = 60 * 1000, SERVICES_MAX = 10 };
+enum { READ_TIMEOUT_MS = 10000, SERVICES_MAX = 10 };
 
 static void report(struct waiting *waiting, uint64_t service_id, const char *name, const char *what)
 {
@@ -73,8 +73,8 @@ void kills_report_removed(struct waiting *waiting, uint64_t stack_id, uint64_t s
 	request.stack_id = stack_id;
 	request.service_id = service_id;
 	request.snapshot = true;
-	/* This is rounded up, to cover the time that the request takes to arrive. */
-	request.kills_ago_ms = ((sw_mono_ms() - waiting->began_ms) / MINUTE_MS + 2) * MINUTE_MS;
+	/* The request's way costs the first moment of the command, when no grace period has ended. */
+	request.kills_ago_ms = sw_mono_ms() - waiting->began_ms + 1;
 	/* The change itself has been made, so this is no reason for the command to fail. */
 	if (watch_run(&w, waiting->client, &request, &err) != 0) {
 		waiting_warn(waiting, "can't tell whether a container had to be killed: %s",

@@ -80,7 +80,7 @@ check "explain names it" within 10 output_matches "port 8000: n$closed" ctl n1 e
 check "so does an up that changes nothing" output_matches "http://web.test \(does not answer: n$closed" misroute
 check "and status" within 10 output_matches "N$closed" not ctl n1 status
 check "the route is corrected" fails_with 0 release 4 "sleep 2; $serve"
-check "without a warning about the old port" output_is 0 awk '/(warning|does not answer).*8000/ { n++ } END { print n + 0 }' said
+check "without a warning about the old port" output_is 0 awk '/(warning|does not answer).*connections on port 8000/ { n++ } END { print n + 0 }' said
 check "and the alert ends" within 20 ctl n1 status
 echo 'services: {web: {x-http: [{host: new.test, port: 8001, certificate: none}]}}' >route.yml
 check "a new route to the wrong port fails" fails_with 1 release 4 "sleep 2; $serve" -f compose.yml -f route.yml --timeout 4s

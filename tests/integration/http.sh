@@ -27,7 +27,7 @@ check "the deploy names the node that can't answer" output_matches "n3 does not 
     hostname: "web{{.Task.Slot}}"
     deploy: { replicas: 3 }
     expose: [80]
-    x-http: [app.test, "*.app.test", 192.168.77.1, { host: "rpc.test:9000", protocol: h2c }]
+    x-http: [app.test, "*.app.test", 192.168.77.1]
   api:
     <<: *web
     hostname: api
@@ -36,6 +36,8 @@ check "the deploy names the node that can't answer" output_matches "n3 does not 
       - { host: "tls.test:443", protocol: https }
       - { host: "plain.test:80", certificate: none }
 YML
+# Nothing listens on port 9000 until the test of gRPC starts its servers.
+sed -i 's/, 192.168.77.1]/, 192.168.77.1, { host: "rpc.test:9000", protocol: h2c }]/' "$work_dir/s.yml"
 echo '      - { host: "gone.test:9000", protocol: h2c, wait: false }' >>"$work_dir/s.yml"
 check "a route to a closed port fails its deploy, but stays" output_matches "https://gone.test does not answer" \
 	not ctl n1 stack deploy --timeout 3s -c "$work_dir/s.yml" s

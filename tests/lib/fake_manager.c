@@ -229,7 +229,10 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 
 	(void)arg;
-	canned_record(&fake->canned, "Watch", m);
+	Pb__WatchRequest shown = *request;
+
+	shown.kills_ago_ms = request->kills_ago_ms != 0; /* it depends on how long the command ran */
+	canned_record(&fake->canned, "Watch", &shown.base);
 	w->stream = s;
 	rpc_stream_set_ops(s, &ops, w);
 	if (canned_take_refusal(&fake->canned, "Watch:now", &w->refusal)) {
