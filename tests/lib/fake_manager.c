@@ -231,7 +231,8 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	(void)arg;
 	Pb__WatchRequest shown = *request;
 
-	shown.kills_ago_ms = request->kills_ago_ms != 0; /* it depends on how long the command ran */
+	shown.kills_ago_ms =
+		request->kills_ago_ms != 0; /* it depends on how long the command ran */
 	canned_record(&fake->canned, "Watch", &shown.base);
 	w->stream = s;
 	rpc_stream_set_ops(s, &ops, w);
