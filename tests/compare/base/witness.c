@@ -2,13 +2,19 @@
  * The only program of the services in generated lives. It connects to the runner's socket, reports
  * its start and each signal, and answers one request per line. lives/witnesses.py is the other end.
  *
- *   write FILE     creates the file, if it may
- *   list DIR       answers with the directory's owner, and with NAME=OWNER for each file in it
+ *   write FILE     creates the file, if it may, with its own name as its content
+ *   list DIR       answers with the directory's owner, and with NAME=OWNER for each file in it,
+ *                  followed by :CONTENT if that is not the name
+ *   read FILE      answers with the file's content
  *   self           answers with the host name, the addresses and the settings
  *   reach NAME     answers with the service that listens under this name, or with nothing
  *   exit STATUS    exits
+ *
+ * With the argument `check` it succeeds at once, and with `fail` it fails. With `ask`, it succeeds
+ * if the runner says that the service is ready.
  */
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <dirent.h>
 #include <fcntl.h>
 #include <ifaddrs.h>
@@ -129,6 +135,29 @@ static void answer_reach(const char *name)
 		printf("%.*s", (int)size, (char *)reply);
 }
 
+/* Returns the start of the file's content as one word, which is valid until the next call. */
+static const char *content_of(int dir, const char *path)
+{
+	static char text[256];
+	int fd = openat(dir, path, O_RDONLY);
+	ssize_t size = read(fd, text, sizeof(text) - 1);
+	close(fd);
+	if (size > 0 && text[size - 1] == '\n')
+		size--;
+	text[size > 0 ? size : 0] = '\0';
+	for (char *c = text; *c; c++)
+		if (!isgraph((unsigned char)*c))
+			*c = '_';
+	return text;
+}
+
+static void write_own_name(const char *path)
+{
+	int fd = open(path, O_WRONLY | O_CREAT, 0644);
+	dprintf(fd, "%s", strrchr(path, '/') + 1);
+	close(fd);
+}
+
 static void answer_list(const char *path)
 {
 	struct stat status;
@@ -137,9 +166,14 @@ static void answer_list(const char *path)
 		return;
 	fstat(dirfd(dir), &status);
 	printf("%u:%u", status.st_uid, status.st_gid);
-	for (struct dirent *entry; (entry = readdir(dir));)
-		if (fstatat(dirfd(dir), entry->d_name, &status, 0) == 0 && S_ISREG(status.st_mode))
-			printf(" %s=%u", entry->d_name, status.st_uid);
+	for (struct dirent *entry; (entry = readdir(dir));) {
+		if (fstatat(dirfd(dir), entry->d_name, &status, 0) != 0 || !S_ISREG(status.st_mode))
+			continue;
+		printf(" %s=%u", entry->d_name, status.st_uid);
+		const char *content = content_of(dirfd(dir), entry->d_name);
+		if (strcmp(content, entry->d_name) != 0)
+			printf(":%s", content);
+	}
 	closedir(dir);
 }
 
@@ -179,7 +213,9 @@ static void answer_requests(char **arguments)
 			_exit((int)strtol(operand, NULL, 10));
 		printf("answer ");
 		if (strcmp(request, "write") == 0)
-			close(open(operand, O_WRONLY | O_CREAT, 0644));
+			write_own_name(operand);
+		else if (strcmp(request, "read") == 0)
+			printf("%s", content_of(AT_FDCWD, operand));
 		else if (strcmp(request, "list") == 0)
 			answer_list(operand);
 		else if (strcmp(request, "reach") == 0)
@@ -191,25 +227,40 @@ static void answer_requests(char **arguments)
 	}
 }
 
+static int ask_whether_ready(void)
+{
+	char answer = 'n';
+	report_event("check", 0);
+	return read(runner, &answer, 1) == 1 && answer == 'y' ? 0 : 1;
+}
+
 int main(int argc, char **argv)
 {
 	static const int signals[] = {SIGHUP, SIGINT, SIGQUIT, SIGUSR1, SIGTERM};
 	struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = "/runner/socket"};
-	if (argc > 1 && strcmp(argv[1], "check") == 0)
+	const char *mode = argc > 1 ? argv[1] : "";
+	if (strcmp(mode, "check") == 0)
 		return 0;
+	if (strcmp(mode, "fail") == 0)
+		return 1;
 
-	/* A service in another's network namespace leaves the port to that one. */
-	if (!getenv("IS_SIDECAR"))
-		listen_for_peers();
 	runner = socket(AF_UNIX, SOCK_STREAM, 0);
 	if (connect(runner, (struct sockaddr *)&address, sizeof(address)) != 0) {
 		perror(address.sun_path);
 		return 1;
 	}
+	if (strcmp(mode, "ask") == 0)
+		return ask_whether_ready();
+
+	/* A service in another's network namespace leaves the port to that one. */
+	if (!getenv("IS_SIDECAR"))
+		listen_for_peers();
 	signal(SIGPIPE, SIG_IGN);
 	for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++)
 		signal(signals[i], on_signal);
-	report_event("start", 0);
+	/* The runner tells a migration to exit with this status, once it has written its files. */
+	const char *status = getenv("EXITS_WITH");
+	report_event("start", status ? (int)strtol(status, NULL, 10) : -1);
 
 	/* An answer is written in one piece, so that the report of a signal can't divide it. */
 	static char buffer[1 << 16];

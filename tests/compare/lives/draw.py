@@ -1,27 +1,38 @@
 """Draws a life from a seed."""
+import copy
 import json
 import pathlib
 import random
 from typing import Any, Callable
 
+from lives import model
 from lives.model import DECLARES_EDGE, MOVING_TAG, PATHS, RUN_SUFFIX, Life, Service, Services, apply_edit, can_scale, target_of
 
 NAMES = ["db", "cache", "api", "web", "worker", "proxy", "queue", "admin", "mail", "search", "auth", "cron"]
 RELEASES = ["1", "2", "3"]  # of the image: without a VOLUME, with one at /db/data, and with one at /db
 STEPS = 8
 EXTRA_WEIGHT = 10  # added to each key's count, so that a round also meets the keys that the corpus hardly uses
+# Weights on the scale of keys.txt for what is no key. Of the corpus's projects, 13 % mount a file that has content. It has no
+# override files, because each of its projects is one file.
+OTHER_COUNTS = {model.MOUNTS_FILES: 70, model.OVERRIDES: 50}
+MIGRATION_CHANCE = 0.12  # three times the corpus's share, so that a round has about a dozen
+FROM_VARIABLES = {"environment": {"MODE": "${MODE:-unset}"}, "image": "${RELEASE:-1}"}
 
 # The values of the keys that depend on nothing else. Keys that are in neither table are not drawn: they need a host's
-# devices or privileges, or a build.
+# devices, network or privileges.
 VALUES: dict[str, list[Any]] = {
-    "image": [*RELEASES, MOVING_TAG, MOVING_TAG],
+    "image": [*RELEASES, MOVING_TAG, MOVING_TAG, FROM_VARIABLES["image"]],
+    "build": ["./app"],
+    model.MOUNTS_FILES: [["./conf/app.conf:/conf/app.conf:ro"], ["./conf:/conf:ro"], ["./conf:/conf:ro", "${RUNNER}/zone:/zone:ro"]],
+    model.OVERRIDES: [True],
     "restart": ["always", "always", "unless-stopped", "unless-stopped", "on-failure", "no"],
-    "environment": [{"MODE": mode} for mode in "abc"],
+    "environment": [{"MODE": mode} for mode in "abc"] + [FROM_VARIABLES["environment"]] * 2,
     "env_file": ["a.env", "b.env"],
     "command": [["serve"], ["serve", "--fast"], "work hard"],
     "entrypoint": [["/witness", "first"], ["/witness"]],
-    "healthcheck": [{"test": ["CMD", "/witness", "check"], "interval": interval, "start_period": "10m",
-                     "start_interval": "500ms"} for interval in ("5m", "6m")],
+    "healthcheck": [{"test": test, "interval": interval, "start_period": "10m", "start_interval": "500ms"}
+                    for test, interval in ((["CMD", "/witness", "check"], "5m"), (["CMD", "/witness", "check"], "6m"),
+                                           (model.SLOW_CHECK, "5m"))],
     "labels": [{"tier": "a"}, {"tier": "b"}],
     "annotations": [{"note": "a"}, {"note": "b"}],
     "expose": [["7000"]],
@@ -79,7 +90,7 @@ def read_counts() -> dict[str, int]:
 class Author:
     def __init__(self, seed: int) -> None:
         self.random = random.Random(seed)
-        self.counts = read_counts()
+        self.counts = read_counts() | OTHER_COUNTS
         self.unused_names = self.random.sample(NAMES, len(NAMES))
         self.serial = 1
         self.services: Services = {}
@@ -108,7 +119,7 @@ class Author:
     def draw_volumes(self, _name: str, old: Any) -> list[str]:
         """Adds a mount, or gives one another source, another target or both."""
         mounts = list(old or [])
-        source = self.random.choice(["one:", "one:", "two:", "three:", "./here:", "./there:", ""])
+        source = self.random.choice(["one:", "one:", "two:", "three:", "./here:", "./there:", "${HOST}/srv:", ""])
         target = self.random.choice(PATHS)
         if mounts and self.random.random() < 0.7:
             changed = mounts.pop(self.random.randrange(len(mounts)))
@@ -167,13 +178,54 @@ class Author:
     def enabled(self) -> list[str]:
         return [name for name, service in self.services.items() if "profiles" not in service] or list(self.services)
 
+    def having(self, key: str) -> list[str]:
+        return [name for name in self.enabled() if key in self.services[name]]
+
+    def edit(self, step: str) -> str:
+        self.services = apply_edit(self.services, step)
+        return step
+
+    def deploy(self, options: str = "") -> str:
+        """Only swarmctl would build an image again without being told, so a project with a build is always told."""
+        return "compose up -d" + " --build" * bool(self.having("build")) + options
+
     def edit_and_deploy(self) -> list[str]:
-        edits = []
-        for _ in range(self.random.choice([1, 1, 2])):
-            edits.append(self.draw_edit())
-            self.services = apply_edit(self.services, edits[-1])
-        options = self.random.choice(["", "", "", " --remove-orphans", " --remove-orphans", " " + self.random.choice(self.enabled())])
-        return edits + ["compose up -d" + options]
+        edits = [self.edit(self.draw_edit()) for _ in range(self.random.choice([1, 1, 2]))]
+        one = "" if self.having("build") else " " + self.random.choice(self.enabled())
+        return edits + [self.deploy(self.random.choice(["", "", "", " --remove-orphans", " --remove-orphans", one]))]
+
+    def change_variable(self) -> list[str]:
+        writes = [f"write {self.services[name]['env_file']} FROM_FILE=v{self.next_serial()}" for name in self.having("env_file")]
+        if any(self.services[name].get(key) == value for name in self.enabled() for key, value in FROM_VARIABLES.items()):
+            writes.append(f"write .env MODE=v{self.next_serial()} RELEASE={self.random.choice(RELEASES)}")
+        return [self.random.choice(writes), self.deploy()] if writes else []
+
+    def change_mounted_file(self) -> list[str]:
+        if not self.having(model.MOUNTS_FILES):
+            return []
+        return [f"write {model.CONF_FILE} v{self.next_serial()}", self.deploy(self.random.choice(["", " --force-recreate"]))]
+
+    def change_source(self) -> list[str]:
+        return [f"write {model.VERSION_FILE} v{self.next_serial()}", self.deploy()] if self.having("build") else []
+
+    def release_badly(self) -> list[str]:
+        """Deploys a flaw over a running project, perhaps along with a good edit, and then takes the flaw back."""
+        if not self.steps[-1].startswith("compose up -d") or self.steps[-1].split()[-1] in self.services:
+            return []
+        migrations = self.having(model.MIGRATES)
+        lasting = [name for name in self.enabled() if name not in migrations]
+        candidates = {model.MISSING_IMAGE: self.enabled(), model.FAILING_BUILD: self.having("build") or self.enabled(),
+                      model.TAKEN_PORT: [name for name in lasting if "network_mode" not in self.services[name]],
+                      model.UNHEALTHY: lasting, model.FAILING_MIGRATION: migrations}
+        flaws = [flaw for flaw in model.FLAWS if candidates[flaw]]
+        flaw = self.random.choices(flaws, [4 if flaw == model.FAILING_MIGRATION else 1 for flaw in flaws])[0]
+        name = self.random.choice(candidates[flaw])
+        steps = []
+        if self.random.random() < 0.6:
+            other = self.random.choice(self.enabled())
+            steps.append(self.edit(f'set {other} environment {{"MODE": "v{self.next_serial()}"}}'))
+        bad_deploy = "compose up -d --build" if flaw == model.FAILING_BUILD else self.deploy()
+        return steps + [f'set {name} {model.FLAW} "{flaw}"', bad_deploy, f"unset {name} {model.FLAW}", self.deploy()]
 
     def command(self) -> list[str]:
         command = self.random.choices(list(COMMANDS), list(COMMANDS.values()))[0]
@@ -200,10 +252,21 @@ class Author:
         status = self.random.choice([0, 1]) if "restart" in self.services[name] else 0
         return [f"exit {name} {status}"]
 
+    def add_migration(self) -> None:
+        """Puts a migration before the last service, with that one's image, variables and mounts."""
+        name, service = self.services.popitem()
+        shared = {key: service[key] for key in ("image", "build", "environment", "volumes", "depends_on") if key in service}
+        self.services["migrate"] = copy.deepcopy(shared) | {model.MIGRATES: True}
+        service.setdefault("depends_on", {})["migrate"] = {"condition": "service_completed_successfully"}
+        self.services[name] = service
+
     def draw(self) -> Life:
-        for _ in range(self.random.randint(2, 4)):
+        has_migration = self.random.random() < MIGRATION_CHANCE
+        for _ in range(self.random.randint(2, 4 - has_migration)):
             name = self.unused_names.pop()
             self.services[name] = self.draw_service(name)
+        if has_migration:
+            self.add_migration()
         first = next(iter(self.services.values()))
         first.pop("profiles", None)
         self.random.choice(list(self.services.values())).setdefault("networks", {"default": {}})["edge"] = {}
@@ -217,8 +280,9 @@ class Author:
                 self.steps.append("reboot")
                 reboot_after = None
             else:
-                kinds = [self.edit_and_deploy, self.command, self.move_tag, self.exit_program]
-                self.steps += self.random.choices(kinds, [10, 6, 1.5, 2])[0]()
+                kinds = [self.edit_and_deploy, self.command, self.move_tag, self.exit_program, self.change_variable,
+                         self.change_mounted_file, self.change_source, self.release_badly]
+                self.steps += self.random.choices(kinds, [10, 6, 1.5, 2, 2.5, 4, 4, 2])[0]()
         return Life(initial, self.steps)
 
 

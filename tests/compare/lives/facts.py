@@ -2,11 +2,14 @@
 
 A fact's key is "SUBJECT ASPECT", perhaps followed by a path. The subject is a service, or "project"."""
 import collections
+import math
 import re
 import signal
 from dataclasses import dataclass, field
+from typing import Collection
 
-from lives.model import PATHS, RUN_SUFFIX, Service, Services, dependencies_of, target_of, verb_of
+from lives.model import (MIGRATES, MOUNTS_FILES, PATH_NOT_IN_IMAGE, PATHS, RUN_SUFFIX, SLOW_CHECK, SLOW_START_S, Service, Services,
+                         dependencies_of, target_of, verb_of)
 
 Facts = dict[str, str]
 
@@ -29,15 +32,21 @@ SIDECAR_RETURNS = "a sidecar waits for its anchor after a reboot"
 SCALE_ONLY_SCALES = "swarmctl's scale applies no other edit"
 DATA_STAYS_APART = "a deploy that ties data on several nodes is refused"
 WAS_REFUSED_AS_APART = "x-was-refused-as-apart"  # the runner marks the project with this key if the command has said so
+HAS_NAME_OF_ORPHAN = "x-has-name-of-orphan"  # and with this one if a service wants the `container_name` that an orphan has
 OWNER_BY_CHANCE = "chance decides who fills an empty volume last"
 CONTESTED = "x-contested-volumes"  # the runner marks every service with this key for what find_contested_volumes has found
 IS_FROM_LAPTOP = "x-is-from-laptop"  # the runner marks every service with this key if swarmctl plays the life
 WAS_SIGNALED = "x-was-signaled"  # the runner marks a service with this key while a program runs that has got `kill -s`
 LOST_PATHS = "x-lost-paths"  # and with this one for the paths that an edit has emptied, or whose replica it has removed
-HAD_IDLE_EDIT = "x-had-idle-edit"  # the runner marks a service with this key after such an edit
-PARTING_KINDS = {RESTART_WITHOUT_POLICY, FINISHED_STAYS, SIDECAR_FOLLOWS, IDLE_EDIT,
-                 FOLDER_FOR_USER, SCALE_KEEPS_VOLUMES, VOLUME_RETURNS, SIGNAL_IS_NO_STOP, SIDECAR_RETURNS, SCALE_ONLY_SCALES,
-                 OWNER_BY_CHANCE, DATA_STAYS_APART}  # these end the comparison
+HAS_IDLE_EDIT = "x-has-idle-edit"  # and with this one while such an edit is all that Compose has yet to apply to it
+HAS_EDITED_FILE = "x-has-edited-file"  # and with this one if a file that it mounts has changed since its program started here
+VOLUME_FOR_USER = "a new volume at a path that the image lacks is made for the service's user"
+DEPENDENT_IS_REPLACED = "a dependent behind a port is restarted in a new container"
+EDITED_FILE_REPLACES = "an edited file arrives in a new container"
+ORPHAN_IN_THE_WAY = "Compose fails over the name of an orphan that it removes"
+OLD_RELEASE_STAYS = "a bad release leaves the old one running"
+UNHEALTHY_IS_SHUNNED = "a release that fails its health check has failed"
+FAILURE_BY_CHANCE = "chance decides how far a failing command gets"
 
 
 @dataclass
@@ -55,6 +64,9 @@ class Process:
     settings: str = ""
     listings: dict[str, str] = field(default_factory=dict)
     reached: dict[str, str] = field(default_factory=dict)
+    contents: dict[str, str] = field(default_factory=dict)
+    is_migration: bool = False
+    completed: float = math.inf  # when a migration was told to exit
 
     def stop_time(self) -> float | None:
         return next((time for time, number in self.signals if number != signal.SIGHUP), None)
@@ -87,6 +99,8 @@ def merge(pairs: list[tuple[str, str]]) -> Facts:
 def describe_files(process: Process, living: set[int]) -> list[tuple[str, str]]:
     pairs = []
     for path, listing in process.listings.items():
+        if path == PATH_NOT_IN_IMAGE and not listing:
+            continue
         owner, *files = listing.split() or ["missing"]
         marks = {int(file[len(MARK):].split("=")[0]) for file in files if file.startswith(MARK)}
         others = len(marks & living - {process.number})
@@ -94,6 +108,19 @@ def describe_files(process: Process, living: set[int]) -> list[tuple[str, str]]:
                   (f"{process.service} owner {path}", "" if owner == "0:0" else owner),
                   (f"{process.service} writers {path}", f"{others} more" if others else "")]
     return pairs
+
+
+def describe_contents(process: Process) -> str:
+    return " ".join(f"{path}={text}" for path, text in process.contents.items() if text)
+
+
+def describe_migrations(migrations: list[Process], hostnames: dict[str, str]) -> Facts:
+    """A migration is over before the facts are taken, so they describe its last run."""
+    facts = {}
+    for process in sorted(migrations, key=lambda process: process.started):
+        facts[f"{process.service} migrated"] = f"release {process.release}, {process.settings} {describe_contents(process)}".strip()
+        facts[f"{process.service} hostname"] = hostnames.get(process.hostname, process.hostname)
+    return facts
 
 
 def describe_state(living: list[Process], hostnames: dict[str, str], subnet: str) -> Facts:
@@ -112,9 +139,16 @@ def describe_state(living: list[Process], hostnames: dict[str, str], subnet: str
                   (f"{process.service} address", " ".join(sorted(hosts))),
                   (f"{process.service} release", process.release),
                   (f"{process.service} settings", process.settings),
+                  (f"{process.service} reads", describe_contents(process)),
                   (f"{process.service} reaches", " ".join(reached))]
         pairs += describe_files(process, {other.number for other in living})
     return merge(pairs)
+
+
+def describe_ports(answers: dict[str, str]) -> Facts:
+    """`answers` has the service that answers at each published port, if any does."""
+    return {f"{service} answers": " ".join(sorted(port for port in answers if answers[port] == service))
+            for service in answers.values() if service}
 
 
 def label_hostnames(living: list[Process], known: dict[str, str], step_number: int) -> dict[str, str]:
@@ -134,16 +168,27 @@ def describe_containers(listing: str, project: str) -> Facts:
     return {key: ", ".join(sorted(values)) for key, values in containers.items()}
 
 
+def time_of_readiness(process: Process, dependent: Service, services: Services) -> float:
+    """Returns from when on the dependent may start."""
+    condition = dependent.get("depends_on", {}).get(process.service, {}).get("condition")
+    is_slow = services.get(process.service, {}).get("healthcheck", {}).get("test") == SLOW_CHECK
+    if condition == "service_completed_successfully" and process.is_migration:
+        return process.completed
+    return process.started + SLOW_START_S * (condition == "service_healthy" and is_slow)
+
+
 def describe_order(verb: str, services: Services, started: list[Process], ended: list[Process]) -> Facts:
     """Names only what goes against a dependency, and only for the commands for which Compose promises an order."""
     if verb in ("up", "start"):
-        times = [(process.service, process.started) for process in started]
+        early = [(one.service, other.service) for one in started for other in started
+                 if one.started < time_of_readiness(other, services.get(one.service, {}), services)]
     elif verb in ("stop", "down"):
-        times = [(process.service, -time) for process in ended if (time := process.stop_time())]
+        times = [(process.service, time) for process in ended if (time := process.stop_time())]
+        early = [(name, other) for name, time in times for other, other_time in times if other_time < time]
     else:
         return {}
-    return merge([(f"{name} order", f"does not respect {other}") for name, time in times for other, other_time in times
-                  if other in dependencies_of(services.get(name, {})) and time < other_time])
+    return merge([(f"{name} order", f"does not respect {other}") for name, other in early
+                  if other in dependencies_of(services.get(name, {}))])
 
 
 def describe_events(verb: str, services: Services, before: set[int], processes: list[Process], since: float) -> Facts:
@@ -188,9 +233,15 @@ def from_answer(previous: Facts, answer: list[str]) -> Facts:
 
 
 def is_idle_edit(old: Service, new: Service) -> bool:
-    """Whether `deploy` has appeared or gone, or a `networks` that only spells out the default."""
-    networks = [old.get("networks"), new.get("networks")]
-    return ("deploy" in old) != ("deploy" in new) or (None in networks and {"default": {}} in networks)
+    """Whether a `deploy` with only `replicas` has appeared or gone, or a `networks` that only spells out the default, and
+    nothing else has changed that Compose recreates a container for."""
+    def meaning_of(service: Service) -> Service:
+        deploy = {key: value for key, value in service.get("deploy", {}).items() if key != "replicas"}
+        kept = {key: value for key, value in service.items()
+                if key not in ("scale", "depends_on", "pull_policy", "profiles") and not key.startswith("x-")}
+        return kept | {"deploy": deploy, "networks": service.get("networks", {"default": {}})}
+
+    return any((key in old) != (key in new) for key in ("deploy", "networks")) and meaning_of(old) == meaning_of(new)
 
 
 def is_folder_for_user(key: str, dockers: Facts, ours: Facts, services: Services) -> bool:
@@ -205,6 +256,25 @@ def is_folder_for_user(key: str, dockers: Facts, ours: Facts, services: Services
     owner, finds = f"{subject} owner {path}", f"{subject} finds {path}"
     is_users = owner not in dockers and ours.get(owner, "").split(":")[0] in users
     return is_users and set(dockers.get(finds, "").split()) <= set(ours.get(finds, "").split())
+
+
+def is_volume_for_user(key: str, dockers: Facts, ours: Facts, step_number: int, services: Services) -> bool:
+    """Whether the fact is about a volume that was empty, is root's in Docker, and here belongs to a user that mounts it at a
+    path that the image lacks."""
+    if aspect_of(key) not in DATA_ASPECTS:
+        return False
+    subject, _, path = key.split()
+    volume = named_volumes_of(subject, services).get(path)
+    if volume:
+        mounters = [name for name in services if named_volumes_of(name, services).get(PATH_NOT_IN_IMAGE) == volume]
+    else:
+        sharers = [subject, *services.get(subject, {}).get("volumes_from", [])]
+        mounters = [name for name in sharers if path == PATH_NOT_IN_IMAGE and path in services.get(name, {}).get("volumes", [])]
+    users = {services[name]["user"].split(":")[0] for name in mounters if "user" in services[name]}
+    owner, finds = f"{subject} owner {path}", f"{subject} finds {path}"
+    is_users = owner not in dockers and ours.get(owner, "").split(":")[0] in users
+    is_new = not lacks_earlier_write(dockers.get(finds, ""), "", step_number)
+    return is_users and is_new and set(dockers.get(finds, "").split()) <= set(ours.get(finds, "").split())
 
 
 def named_volumes_of(name: str, services: Services) -> dict[str, str]:
@@ -266,6 +336,28 @@ def mark_services(marks: Services, step: str, before: Facts, after: Facts) -> No
             own.setdefault(LOST_PATHS, set()).update(path)
 
 
+def applies_edits(step: str) -> bool:
+    return verb_of(step) in ("up", "create", "scale") and "--no-recreate" not in step.split()
+
+
+def kind_of_replacement(subject: str, dockers: Facts, ours: Facts, step: str, services: Services) -> str:
+    """Returns why only one engine has given the service a new container of the same version, or an empty string."""
+    service = services.get(subject, {})
+    is_same_version = all(dockers.get(f"{subject} {aspect}") == ours.get(f"{subject} {aspect}") for aspect in ("release", "settings", "reads"))
+    if not applies_edits(step) or not is_same_version:
+        return ""
+    dockers_events, our_events = (facts.get(f"{subject} events", "") for facts in (dockers, ours))
+    if service.get(HAS_IDLE_EDIT) and "--force-recreate" not in step.split() and dockers_events.count("SIG") > our_events.count("SIG"):
+        return IDLE_EDIT
+    if service.get(HAS_EDITED_FILE) and MOUNTS_FILES in service and "start" in our_events:
+        return EDITED_FILE_REPLACES
+    restarts_with = [name for name, how in service.get("depends_on", {}).items() if how.get("restart")]
+    is_restarted = dockers_events == our_events != "" and any(f"{name} events" in dockers for name in restarts_with)
+    if is_restarted and "ports" in service and f"{subject} overlap" in ours and ours.get(f"{subject} hostname") != dockers.get(f"{subject} hostname"):
+        return DEPENDENT_IS_REPLACED
+    return ""
+
+
 def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services, finished: set[str]) -> str:
     subject, aspect = key.split()[:2]
     verb = verb_of(step)
@@ -276,6 +368,8 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
     has_data = bool(shared - read_only) or len(read_only) < len(mounts)
     if aspect == "status" and key in ours and service.get(WAS_REFUSED_AS_APART):
         return DATA_STAYS_APART
+    if aspect == "status" and key in dockers and "--remove-orphans" in step.split() and service.get(HAS_NAME_OF_ORPHAN):
+        return ORPHAN_IN_THE_WAY
     if aspect in DATA_ASPECTS and is_folder_for_user(key, dockers, ours, services):
         return FOLDER_FOR_USER
     if finds_more(key, dockers, ours) and f"{subject} events" in dockers:
@@ -288,12 +382,14 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
     is_sidecar = service.get("network_mode", "").startswith("service:")
     if aspect == "containers" and verb == "reboot" and is_sidecar and ours.get(key, "").replace("created", "exited") == dockers.get(key):
         return SIDECAR_RETURNS
+    if aspect in ("events", "hostname") and (kind := kind_of_replacement(subject, dockers, ours, step, services)):
+        return kind
     if aspect == "overlap" and key in ours and "ports" in service and not has_data:
         return OVERLAP_BEHIND_PORT
     if aspect in ("events", "running"):
         docker_starts, we_start = ("start" in facts.get(f"{subject} events", "") for facts in (dockers, ours))
         may_restart = verb == "reboot" or (verb == "exit" and not step.endswith(" 0"))
-        if may_restart and we_start and not docker_starts and "restart" not in service:
+        if may_restart and we_start and not docker_starts and "restart" not in service and service.get(IS_FROM_LAPTOP):
             return RESTART_WITHOUT_POLICY
         if verb in ("reboot", "exit") and we_start and not docker_starts and service.get(WAS_SIGNALED):
             return SIGNAL_IS_NO_STOP
@@ -305,14 +401,14 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
         if verb == "scale" and service.get(IS_FROM_LAPTOP) and (is_recreated or is_dependency) and n_ours < n_dockers:
             return SCALE_ONLY_SCALES
         only_starts = set(dockers.get(f"{subject} events", "").split()) == {"start"}
-        if verb == "up" and subject in finished and only_starts and not we_start:
+        has_migrated = MIGRATES in service and f"{subject} migrated" in ours and all(
+            dockers.get(f"{subject} {aspect}") == ours.get(f"{subject} {aspect}") for aspect in ("migrated", "hostname"))
+        is_run_again = (verb == "up" and subject in finished and only_starts) or (verb in ("up", "run") and has_migrated)
+        if is_run_again and not we_start and service.get(IS_FROM_LAPTOP):
             return FINISHED_STAYS
         anchors = [service.get("network_mode", "").partition(":")[2], *service.get("volumes_from", [])]
         if f"{subject} events" not in dockers and any(f"{anchor} events" in ours for anchor in anchors):
             return SIDECAR_FOLLOWS
-        if HAD_IDLE_EDIT in service and verb in ("up", "scale") and f"{subject} events" in dockers:
-            if dockers[f"{subject} events"].count("SIG") > ours.get(f"{subject} events", "").count("SIG"):
-                return IDLE_EDIT
         aspect = "events"
     return f"{aspect} after {verb}"
 
@@ -323,9 +419,10 @@ def lacks_earlier_write(dockers: str, ours: str, step_number: int) -> bool:
     return any(int(file.split(".")[1]) < step_number for file in missing)
 
 
-def compare(dockers: Facts, ours: Facts, step: str, step_number: int, services: Services, finished: set[str]) -> list[Difference]:
-    """`finished` has the services whose programs have exited with 0, and have not run since."""
-    keys = [key for key in sorted(dockers | ours) if dockers.get(key) != ours.get(key)]
+def compare(dockers: Facts, ours: Facts, step: str, step_number: int, services: Services, finished: set[str],
+            ignored: Collection[str] = ()) -> list[Difference]:
+    """`finished` has the services whose programs have exited with 0, and have not run since. The keys in `ignored` may differ."""
+    keys = [key for key in sorted(dockers | ours) if dockers.get(key) != ours.get(key) and key not in ignored]
     keys = [key for key in keys if aspect_of(key) != "keeps" or key in dockers]  # keeping more does no harm
     for causes in CAUSES:
         if explaining := [key for key in keys if aspect_of(key) in causes]:
@@ -335,5 +432,6 @@ def compare(dockers: Facts, ours: Facts, step: str, step_number: int, services: 
             keys = explaining + lost
             break
     kinds = {key: OWNER_BY_CHANCE if is_owner_by_chance(key, dockers, ours, step_number, services) else
+             VOLUME_FOR_USER if is_volume_for_user(key, dockers, ours, step_number, services) else
              kind_of(key, dockers, ours, step, services, finished) for key in keys}
     return [Difference(kind, key, dockers.get(key, ABSENT), ours.get(key, ABSENT)) for key, kind in kinds.items()]

@@ -18,6 +18,8 @@ from compare import Case, load_excused_kinds
 from engines import TIME_LIMIT_S, Failure, Project
 from lives import facts, model
 from lives.facts import Difference, Facts
+from lives.ledger import Ledger, Step
+from lives.visitor import visit_all
 from lives.witnesses import Gone, Witnesses
 
 RECORDED = pathlib.Path(__file__).with_name("recorded")
@@ -64,6 +66,8 @@ class Result:
     """`n_steps` counts the steps that were played. If the life differs, it does so in the last of them."""
     name: str
     n_steps: int = 0
+    n_compared: int = 0  # how many of the life's steps that verdict covers, edits included
+    partial_steps: list[int] = dataclasses.field(default_factory=list)  # see Verdict.is_partial
     differences: list[Difference] = dataclasses.field(default_factory=list)
     excused: list[str] = dataclasses.field(default_factory=list)
     failure: str = ""
@@ -81,9 +85,13 @@ class Player(Project):
         self.result = Result(case.name)
         self.services: model.Services = json.loads(case.files["services.json"])
         self.known: model.Services = {}  # includes the orphans
+        self.applied: model.Services = {}  # the version of each service that Compose has last acted on
+        self.ledger = Ledger(options.excused)
+        self.has_parted = False
         self.marks: model.Services = {}  # see facts.mark_services
         self.contested: set[str] = set()  # see facts.find_contested_volumes
         self.names = {model.NEIGHBOR}
+        self.ports: set[str] = set()  # see model.ports_of
         self.hostnames: dict[str, str] = {}
         self.finished: set[str] = set()
         self.has_neighbor = False
@@ -91,10 +99,12 @@ class Player(Project):
         self.last_listing = ""
         self.deadline = 0.0  # when patience with the current step ends
         self.env.update(LAB=os.environ["LAB"], LIFE=name, PORTS=str(200 + number % N_ADDRESSES),
-                        SUBNET=f"10.200.{number % N_ADDRESSES}", RUNNER=f"{self.directory}.runner")
+                        SUBNET=f"10.200.{number % N_ADDRESSES}", RUNNER=f"{self.directory}.runner", HOST=f"/srv/{name}")
         self.witnesses = Witnesses(pathlib.Path(self.env["RUNNER"]))
-        (self.directory / "neighbor").mkdir(parents=True)
-        for file, text in (model.FILES | {"neighbor/compose.yml": json.dumps(model.NEIGHBOR_FILE)}).items():
+        self.text = case.head + "".join(step for step, _ in case.steps)
+        neighbor = model.render_neighbor(has_port=model.TAKEN_PORT in self.text)
+        for file, text in (model.FILES | {"neighbor/compose.yml": json.dumps(neighbor)}).items():
+            (self.directory / file).parent.mkdir(parents=True, exist_ok=True)
             (self.directory / file).write_text(text, "utf-8")
         self.write_file()
 
@@ -114,11 +124,12 @@ class Player(Project):
 
     def write_file(self) -> None:
         file = model.render(self.services)
-        (self.directory / "compose.yml").write_text(json.dumps(file, indent=1), "utf-8")
-        for name, service in file["services"].items():
-            old = self.known.get(name, service)
-            if facts.HAD_IDLE_EDIT in old or facts.is_idle_edit(old, service):
-                service[facts.HAD_IDLE_EDIT] = True
+        base, override = model.split_override(file)
+        (self.directory / "compose.yml").write_text(json.dumps(base, indent=1), "utf-8")
+        (self.directory / "compose.override.yml").unlink(missing_ok=True)
+        if override["services"]:
+            (self.directory / "compose.override.yml").write_text(json.dumps(override, indent=1), "utf-8")
+        self.ports |= model.ports_of(file["services"])
         self.known |= file["services"]
         self.names |= model.names_of(self.services)
 
@@ -136,6 +147,8 @@ class Player(Project):
         verb, *words = step.split()
         if verb == "tag":
             self.move_tag(words[0])
+        elif verb == "write":
+            (self.directory / words[0]).write_text("".join(line + "\n" for line in words[1:]), "utf-8")
         elif verb == "exit":
             for witness in self.witnesses.living():
                 if witness.process.service == words[0] and not witness.process.is_paused:
@@ -165,13 +178,16 @@ class Player(Project):
                 return None
         number = self.result.n_steps
         try:
-            living = self.witnesses.survey(number, {name.removeprefix("${LIFE}-"): name.replace("${LIFE}", self.name)
-                                                    for name in self.names})
+            living = self.witnesses.survey({name.removeprefix("${LIFE}-"): name.replace("${LIFE}", self.name) for name in self.names})
         except Gone:
             return None
-        hostnames = facts.label_hostnames(living, self.hostnames, number)
         processes = [witness.process for witness in self.witnesses.all]
-        return (facts.describe_state(living, hostnames, self.env["SUBNET"]) | facts.describe_containers("\n".join(lines), self.name) |
+        migrations = [process for process in processes if process.is_migration and process.release]
+        hostnames = facts.label_hostnames(living + migrations, self.hostnames, number)
+        ports = [] if any(process.is_paused for process in living) else sorted(self.ports)  # a paused program leaves visitors waiting
+        answers = dict(zip(ports, visit_all([int(self.env["PORTS"] + port) for port in ports])))
+        return (facts.describe_ports(answers) | facts.describe_migrations(migrations, hostnames) |
+                facts.describe_state(living, hostnames, self.env["SUBNET"]) | facts.describe_containers("\n".join(lines), self.name) |
                 facts.describe_events(model.verb_of(step), self.known, before, processes, since)), hostnames
 
     def play_step(self, step: str, dockers: Facts | None) -> Facts:
@@ -184,7 +200,8 @@ class Player(Project):
         with self.turn("commands"):
             status = {} if self.act(step) else {"project status": "failed"}
         patience_s = self.options.patience * (3 if step == "reboot" else 1)
-        if dockers is not None and ("project status" in dockers) != bool(status):
+        is_unhealthy = any(service.get(model.FLAW) == model.UNHEALTHY for service in self.services.values())
+        if dockers is not None and ("project status" in dockers) != bool(status) and not is_unhealthy:
             patience_s = 0  # waiting can't change the status
         self.deadline = time.monotonic() + patience_s
         previous = None
@@ -194,7 +211,7 @@ class Player(Project):
                 observed = self.observe(step, before, since)
             if observed:
                 ours = observed[0] | status
-                if ours == previous if dockers is None else self.judge(step, dockers, ours):
+                if ours == previous if dockers is None else self.judge(step, dockers, ours, is_steady=ours == previous):
                     self.hostnames = observed[1]
                     self.finished -= {witness.process.service for witness in self.witnesses.living()}
                     return ours
@@ -204,37 +221,61 @@ class Player(Project):
             pause_s = min(pause_s * 1.5, 3)
         raise Failure(f"nothing settled after {step}:\n{self.last_listing}")
 
-    def judge(self, step: str, dockers: Facts, ours: Facts) -> bool:
-        """Returns whether the verdict on the step is final."""
+    def marked_services(self) -> model.Services:
         common = {facts.IS_FROM_LAPTOP: self.options.laptop, facts.CONTESTED: self.contested}
-        services = {name: service | self.marks.get(name, {}) | common for name, service in self.known.items()}
-        services["project"] = {facts.WAS_REFUSED_AS_APART: "can't bring them together" in self.last_output}
-        differences = facts.compare(dockers, ours, step, self.result.n_steps, services, self.finished)
-        unexcused = [difference for difference in differences if difference.kind not in self.options.excused]
-        if unexcused and time.monotonic() < self.deadline:
+        orphans = [service for name, service in self.known.items() if name not in self.services and f"{name} containers" in self.ledger.previous]
+        wanted = {service.get("container_name") for service in self.services.values()} - {None}
+        services = {"project": {facts.WAS_REFUSED_AS_APART: "can't bring them together" in self.last_output,
+                                facts.HAS_NAME_OF_ORPHAN: any(orphan.get("container_name") in wanted for orphan in orphans)}}
+        for name, service in self.known.items():
+            is_idle = facts.is_idle_edit(self.applied.get(name, service), service)
+            has_edited_file = f"/{model.CONF_FILE}={self.read_conf()}" not in self.ledger.previous.get(f"{name} reads", "").split()
+            own = {facts.HAS_IDLE_EDIT: is_idle, facts.HAS_EDITED_FILE: has_edited_file and f"{name} reads" in self.ledger.previous}
+            services[name] = service | self.marks.get(name, {}) | common | own
+        return services
+
+    def read_conf(self) -> str:
+        return (self.directory / model.CONF_FILE).read_text("utf-8").strip()
+
+    def judge(self, step: str, dockers: Facts, ours: Facts, is_steady: bool) -> bool:
+        """Returns whether the verdict on the step is final."""
+        verdict = self.ledger.judge(Step(step, self.result.n_steps, dockers, ours, self.marked_services(), self.finished))
+        # Docker's facts do not tell when a service that is set aside has come to rest.
+        may_change = verdict.differences or (not is_steady and (verdict.ledger.aside or self.ledger.aside))
+        if may_change and time.monotonic() < self.deadline:
             return False
-        self.result.differences = unexcused
-        self.result.excused += sorted({difference.kind for difference in differences} & self.options.excused)
+        self.ledger = verdict.ledger
+        self.has_parted = verdict.is_last
+        self.result.differences = verdict.differences
+        self.result.excused += sorted(verdict.excused)
+        if verdict.is_partial:
+            self.result.partial_steps.append(self.result.n_steps)
+        if not verdict.is_last:
+            self.result.n_compared = self.result.n_steps
         return True
+
+    def note_applied(self, step: str, before: Facts, after: Facts) -> None:
+        for name, service in self.known.items():
+            is_touched = f"{name} events" in after or before.get(f"{name} containers") != after.get(f"{name} containers")
+            if is_touched and facts.applies_edits(step):
+                self.applied[name] = service
 
     def play_steps(self) -> None:
         answers = []
         previous: Facts = {}
-        if json.dumps(model.MOVING_TAG) in self.case.head + "".join(step for step, _ in self.case.steps):
+        if json.dumps(model.MOVING_TAG) in self.text:
             self.move_tag("1")
         for step, answer in self.case.steps:
             self.result.n_steps += 1
+            self.witnesses.step_number = self.result.n_steps
             answers.append([])
             if model.is_edit(step):
                 self.services = model.apply_edit(self.services, step)
                 self.write_file()
-            elif step.startswith("tag "):
+            elif not model.is_played(step):
                 self.act(step)
             elif self.options.record:
                 current = self.play_step(step, None)
-                if "project status" in current and len(facts.to_answer(previous, current)) > 1:
-                    answers.pop()  # how far a failing command gets is a matter of chance, so the life ends before it
-                    break
                 answers[-1] = facts.to_answer(previous, current)
                 previous = current
             else:
@@ -244,9 +285,9 @@ class Player(Project):
                 self.contested |= facts.find_contested_volumes(step, self.result.n_steps, current, self.known)
                 self.play_step(step, current)
                 facts.mark_services(self.marks, step, previous, current)
+                self.note_applied(step, previous, current)
                 previous = current
-                has_parted = facts.PARTING_KINDS & set(self.result.excused)
-                if self.result.differences or has_parted:
+                if self.result.differences or self.has_parted:
                     break
         if self.options.record:
             self.case.record(answers)
@@ -271,7 +312,7 @@ class Player(Project):
     def report(self) -> str:
         result = self.result
         if not result.differences and not result.failure:
-            return "\n".join([f"ok   {result.name}", *(f"excused: {kind}" for kind in result.excused)])
+            return "\n".join([f"ok   {result.name}", *(f"excused: {kind}" for kind in sorted(set(result.excused)))])
         lines = [f"FAIL {result.name}, step {result.n_steps}: {self.case.steps[result.n_steps - 1][0]}", result.failure]
         for difference in result.differences:
             lines += [f"{difference.kind}{' (DATA)' * difference.is_about_data()}: {difference.key}",

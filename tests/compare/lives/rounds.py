@@ -14,7 +14,7 @@ from typing import Any
 from compare import Case
 from lives.draw import draw_life
 from lives.facts import Difference
-from lives.model import Life
+from lives.model import Life, count_deciding_steps
 from lives.shrink import shrink
 
 Results = dict[str, dict[str, Any]]  # what play.py reports, by the life's name
@@ -82,9 +82,20 @@ def summarize(names: list[str], by_way: dict[str, Results]) -> list[str]:
             excused |= {name for _ in results[name]["excused"]}
             for label in labels:
                 kinds[label].append(f"{name} ({way})")
-    return [f"{kind}: {', '.join(where)}" for kind, where in sorted(kinds.items())] + [
+    excuses = collections.Counter(kind for name in names for kind in {kind for results in by_way.values() for kind in results[name]["excused"]})
+    return [f"excused in {count} lives: {kind}" for kind, count in excuses.most_common()] + [
+        f"{kind}: {', '.join(where)}" for kind, where in sorted(kinds.items())] + [
         f"{len(names) - len(differing)} of {len(names)} lives match, {len(excused - differing)} of them with an excuse; "
         f"{len(in_data)} differ in data"]
+
+
+def describe_coverage(lives: dict[str, Life], way: str, results: Results) -> str:
+    """Counts from the drawn lives, so a step that Docker has not recorded is one that was not compared."""
+    n_drawn = sum(count_deciding_steps(life.steps) for life in lives.values())
+    n_compared = sum(count_deciding_steps(lives[name].steps[:result["n_compared"]]) for name, result in results.items())
+    n_partial = sum(number <= result["n_compared"] for result in results.values() for number in result["partial_steps"])
+    return (f"{way}: {n_compared} of {n_drawn} drawn steps were compared ({100 * n_compared // n_drawn} %), "
+            f"and {n_compared - n_partial} with no service set aside by an earlier excuse ({100 * (n_compared - n_partial) // n_drawn} %)")
 
 
 def play_round(directory: pathlib.Path, first: int, count: int) -> int:
@@ -96,7 +107,7 @@ def play_round(directory: pathlib.Path, first: int, count: int) -> int:
         return 1
     with concurrent.futures.ThreadPoolExecutor() as pool:
         by_way = dict(zip(("node", "laptop"), pool.map(lambda way: play(directory, way, names), ("node", "laptop"))))
-    print(*summarize(names, by_way), sep="\n", flush=True)
+    print(*summarize(names, by_way), *(describe_coverage(lives, way, results) for way, results in by_way.items()), sep="\n", flush=True)
     differing = [name for name in names if any(results[name]["differences"] or results[name]["failure"] for results in by_way.values())]
     if not differing:
         return 0

@@ -1,4 +1,4 @@
-"""Tests the pure parts of the generator: drawing, rendering, normalizing, classifying and shrinking."""
+"""Tests the pure parts of the generator: drawing, rendering, normalizing, classifying, judging and shrinking."""
 import collections
 import json
 import pathlib
@@ -8,13 +8,15 @@ import unittest
 
 from compare import load_excused_kinds
 from lives import facts, model
-from lives.draw import STEPS, Author, draw_life, read_counts
+from lives.draw import OTHER_COUNTS, STEPS, Author, draw_life, read_counts
 from lives.facts import Process
+from lives.ledger import Ledger, Step, Verdict
 from lives.model import Life
-from lives.rounds import is_recorded
+from lives.rounds import describe_coverage, is_recorded
 from lives.shrink import only_services, shrink
 
 LIVES = [draw_life(seed) for seed in range(1, 201)]
+LAPTOP = {facts.IS_FROM_LAPTOP: True}
 
 
 def versions_of(life: Life) -> list[model.Services]:
@@ -37,11 +39,11 @@ class Drawing(unittest.TestCase):
 
     def test_all_kinds_of_step_are_drawn(self) -> None:
         verbs = {model.verb_of(step) for life in LIVES for step in life.steps}
-        self.assertEqual(verbs, set("set unset add remove rename neighbor tag exit reboot up down stop start restart kill "
+        self.assertEqual(verbs, set("set unset add remove rename neighbor tag write exit reboot up down stop start restart kill "
                                     "rm create pull pause unpause scale run".split()))
 
     def test_keys_are_the_schemas_and_follow_their_weights(self) -> None:
-        self.assertLessEqual(set(Author(1).keys), set(read_counts()))
+        self.assertLessEqual(set(Author(1).keys), {*read_counts(), *OTHER_COUNTS})
         edited = collections.Counter(step.split()[2] for life in LIVES for step in life.steps if step.startswith("set "))
         self.assertGreater(edited["volumes"], 2 * edited["networks"])
         self.assertGreater(edited["networks"], edited["tty"])
@@ -53,7 +55,34 @@ class Drawing(unittest.TestCase):
                 self.assertLessEqual(set(model.dependencies_of(service)), set(list(rendered)[:index]))
                 targets = [model.target_of(mount) for mount in service["volumes"]] + service.get("tmpfs", [])
                 self.assertEqual(len(set(targets)), len(targets))
-                self.assertLessEqual(set(targets), {*model.PATHS, "/runner"})
+                self.assertLessEqual(set(targets), {*model.PATHS, *model.READ_FILES, "/conf", "/runner"})
+
+    def test_a_round_meets_what_real_projects_use(self) -> None:
+        features = ['"build"', model.MOUNTS_FILES, "${HOST}", model.MIGRATES, model.OVERRIDES, "write .env", "write " + model.CONF_FILE,
+                    "write " + model.VERSION_FILE, json.dumps(model.SLOW_CHECK), model.PATH_NOT_IN_IMAGE, model.MISSING_IMAGE,
+                    model.FAILING_BUILD, model.TAKEN_PORT, model.UNHEALTHY]
+        for feature in features:
+            self.assertGreaterEqual(sum(feature in life.text() for life in LIVES), len(LIVES) * 0.04, feature)
+        self.assertTrue(any(model.FAILING_MIGRATION in life.text() for life in LIVES))
+
+    def test_a_bad_release_is_deployed_once_and_taken_back(self) -> None:
+        for life in LIVES:
+            for index, step in enumerate(life.steps):
+                if step.startswith("set ") and model.FLAW in step:
+                    self.assertEqual([model.verb_of(later) for later in life.steps[index + 1:index + 4]], ["up", "unset", "up"])
+
+    def test_the_override_file_has_the_drawn_values_and_the_base_has_others(self) -> None:
+        file = model.render({"web": {model.OVERRIDES: True, "user": "70", "volumes": ["one:/data"]}, "db": {}})
+        base, override = (part["services"] for part in model.split_override(file))
+        self.assertEqual(override, {"web": {"image": model.IMAGE_PREFIX + "1", "user": "70", "environment": {"SERVICE": "web"},
+                                            "volumes": ["one:/data"]}})
+        self.assertEqual((base["web"]["user"], base["web"]["volumes"][0]), ("9", "./overridden:/data"))
+        self.assertEqual(base["db"], file["services"]["db"])
+
+    def test_a_migration_is_awaited_and_never_restarted(self) -> None:
+        services = model.render({"migrate": {model.MIGRATES: True, "restart": "always"}, "web": {"depends_on": {"migrate": {}}}})["services"]
+        self.assertNotIn("restart", services["migrate"])
+        self.assertEqual(services["web"]["depends_on"], {"migrate": {"condition": "service_completed_successfully"}})
 
     def test_a_rename_keeps_the_order_and_the_references(self) -> None:
         services = {"db": {}, "web": {"depends_on": {"db": {}}, "network_mode": "service:db"}}
@@ -100,6 +129,21 @@ class Normalizing(unittest.TestCase):
         self.assertEqual(facts.describe_order("stop", services, [], ended), {})
         ended[0].signals = [(13, signal.SIGTERM)]
         self.assertEqual(facts.describe_order("stop", services, [], ended), {"web order": "does not respect db"})
+
+    def test_a_dependent_must_wait_for_a_slow_check_and_for_the_end_of_a_migration(self) -> None:
+        def is_early(condition: str, dependency: Process, started: float) -> bool:
+            services = {"db": {"healthcheck": {"test": model.SLOW_CHECK}}, "web": {"depends_on": {"db": {"condition": condition}}}}
+            return bool(facts.describe_order("up", services, [dependency, Process(2, "web", started)], []))
+
+        server, migration = Process(1, "db", 10), Process(1, "db", 10, is_migration=True, completed=15)
+        self.assertEqual([is_early("service_started", server, 11), is_early("service_healthy", server, 11),
+                          is_early("service_healthy", server, 13)], [False, True, False])
+        self.assertEqual([is_early("service_completed_successfully", migration, time) for time in (14, 16)], [True, False])
+
+    def test_ports_and_contents_are_facts_of_the_service_that_has_them(self) -> None:
+        self.assertEqual(facts.describe_ports({"03": "web", "02": "web", "04": ""}), {"web answers": "02 03"})
+        process = Process(1, "web", 0, contents={"/version": "v2", "/zone": ""}, listings={model.PATH_NOT_IN_IMAGE: ""})
+        self.assertEqual(facts.describe_state([process], {}, "10.200.0"), {"web running": "1", "web reads": "/version=v2"})
 
     def test_an_answer_has_the_changes_and_gives_back_the_facts(self) -> None:
         before = {"db running": "1", "db events": "start", "db release": "1", "web running": "1"}
@@ -172,11 +216,32 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds(dockers, {}, "compose scale db=0", {facts.IS_FROM_LAPTOP: True}), [facts.SCALE_ONLY_SCALES])
         self.assertEqual(self.kinds(dockers, {}, "compose scale db=0", {}), ["events after scale"])
 
-    def test_a_restart_is_excused_only_without_a_policy(self) -> None:
+    def test_a_restart_is_excused_only_without_a_policy_and_only_for_swarmctl(self) -> None:
         ours = {"web events": "start"}
-        self.assertEqual(self.kinds({}, ours, "reboot", {}), [facts.RESTART_WITHOUT_POLICY])
-        self.assertEqual(self.kinds({}, ours, "reboot", {"restart": "no"}), ["events after reboot"])
-        self.assertEqual(self.kinds({}, ours, "exit web 0", {}), ["events after exit"])
+        self.assertEqual(self.kinds({}, ours, "reboot", LAPTOP), [facts.RESTART_WITHOUT_POLICY])
+        self.assertEqual(self.kinds({}, ours, "reboot", {}), ["events after reboot"])
+        self.assertEqual(self.kinds({}, ours, "reboot", LAPTOP | {"restart": "no"}), ["events after reboot"])
+        self.assertEqual(self.kinds({}, ours, "exit web 0", LAPTOP), ["events after exit"])
+
+    def test_only_swarmctl_may_leave_a_finished_service_alone(self) -> None:
+        for service, kind in ((LAPTOP, facts.FINISHED_STAYS), ({}, "events after up")):
+            found = facts.compare({"web events": "start"}, {}, "compose up -d", 4, {"web": service}, {"web"})
+            self.assertEqual([one.kind for one in found], [kind])
+
+    def test_a_migration_may_be_skipped_only_if_its_version_has_run(self) -> None:
+        migration, ran = LAPTOP | {model.MIGRATES: True}, {"web migrated": "release 1"}
+        self.assertEqual(self.kinds(ran | {"web events": "end start"}, ran, "compose up -d", migration), [facts.FINISHED_STAYS])
+        self.assertEqual(self.kinds({"web migrated": "release 2", "web events": "end start"}, ran, "compose up -d", migration),
+                         ["events after up"])
+
+    def test_a_volume_is_the_users_only_if_it_is_new_and_the_image_lacks_its_path(self) -> None:
+        ours = {"web owner /uploads": "70:70"}
+        for mount in ("one:/uploads", "/uploads"):
+            self.assertEqual(self.kinds({}, ours, "compose up", {"user": "70", "volumes": [mount]}), [facts.VOLUME_FOR_USER])
+        service, old = {"user": "70", "volumes": ["one:/uploads", "two:/data"]}, {"web finds /uploads": "web.2.uploads=0"}
+        self.assertEqual(self.kinds(old, old | ours, "compose up", service), ["owner after up"])
+        self.assertEqual(self.kinds({}, {"web owner /data": "70:70"}, "compose up", service), ["owner after up"])
+        self.assertEqual(self.kinds({}, ours, "compose up", service | {"user": "1000"}), ["owner after up"])
 
     def test_a_sidecar_is_excused_only_if_docker_leaves_it_while_its_anchor_goes(self) -> None:
         sidecar = {"network_mode": "service:vpn"}
@@ -187,8 +252,19 @@ class Classifying(unittest.TestCase):
 
     def test_a_container_that_stays_is_excused_only_after_an_idle_edit(self) -> None:
         dockers = {"web events": "SIGTERM start"}
-        self.assertEqual(self.kinds(dockers, {}, "compose up", {facts.HAD_IDLE_EDIT: True}), [facts.IDLE_EDIT])
+        self.assertEqual(self.kinds(dockers, {}, "compose up", {facts.HAS_IDLE_EDIT: True}), [facts.IDLE_EDIT])
+        self.assertEqual(self.kinds(dockers, {}, "compose up --force-recreate", {facts.HAS_IDLE_EDIT: True}), ["events after up"])
+        self.assertEqual(self.kinds(dockers | {"web release": "2"}, {"web release": "1"}, "compose up", {facts.HAS_IDLE_EDIT: True}),
+                         ["events after up"])
         self.assertEqual(self.kinds(dockers, {}, "compose up", {"deploy": {"replicas": 1}}), ["events after up"])
+
+    def test_an_edit_is_idle_only_if_nothing_else_has_changed(self) -> None:
+        replicas = {"deploy": {"replicas": 1}}
+        self.assertTrue(facts.is_idle_edit({}, replicas))
+        self.assertTrue(facts.is_idle_edit({"networks": {"default": {}}}, {}))
+        self.assertFalse(facts.is_idle_edit(replicas, replicas))
+        self.assertFalse(facts.is_idle_edit({}, replicas | {"tty": True}))
+        self.assertFalse(facts.is_idle_edit({}, {"deploy": {"resources": {"limits": {"cpus": "1"}}}}))
 
     def test_a_volume_is_contested_only_while_it_is_empty_and_nothing_orders_its_users(self) -> None:
         def contested(web: model.Service, found: str = "db.4.data=0", step: str = "compose up -d") -> set[str]:
@@ -235,6 +311,113 @@ class Classifying(unittest.TestCase):
     def test_no_difference_in_data_is_excused(self) -> None:
         self.assertIn(facts.OVERLAP_BEHIND_PORT, load_excused_kinds())
         self.assertEqual([kind for kind in load_excused_kinds() if kind.split()[0] in facts.DATA_ASPECTS], [])
+
+
+class Judging(unittest.TestCase):
+    """In each test, `web` and `db` have run since step 1. They share a volume at /data, and /files is in the container."""
+
+    def setUp(self) -> None:
+        self.ledger = Ledger(load_excused_kinds())
+        self.number = 0
+        self.services: model.Services = {"web": {"volumes": ["one:/data"]}, "db": {"volumes": ["one:/data"]}}
+        self.running = {f"{name} {aspect}": value for name in self.services for aspect, value in {
+            "running": "1", "release": "1", "containers": f"{name}-1 running", "hostname": "new in step 1", "reaches": "db web",
+            "finds /data": "db.1.data=0 web.1.data=0", "finds /files": f"{name}.1.files=0"}.items()}
+        self.play("compose up -d", self.running, self.running)
+
+    def judge(self, text: str, dockers: facts.Facts, ours: facts.Facts) -> Verdict:
+        return self.ledger.judge(Step(text, self.number + 1, dockers, ours, self.services, set()))
+
+    def kinds(self, text: str, dockers: facts.Facts, ours: facts.Facts) -> set[str]:
+        return {difference.kind for difference in self.judge(text, dockers, ours).differences}
+
+    def play(self, text: str, dockers: facts.Facts, ours: facts.Facts) -> Verdict:
+        verdict = self.judge(text, dockers, ours)
+        self.assertEqual(verdict.differences, [])
+        self.ledger = verdict.ledger
+        self.number += 1
+        return verdict
+
+    def recreated(self, step: int) -> facts.Facts:
+        shared = f"db.1.data=0 web.1.data=0 web.{step}.data=0"
+        return self.running | {"web events": "SIGTERM start", "web hostname": f"new in step {step}", "web finds /data": shared,
+                               "db finds /data": shared, "web finds /files": f"web.{step}.files=0"}
+
+    def stopped(self) -> facts.Facts:
+        others = {key: value for key, value in self.running.items() if not key.startswith("web ")}
+        return others | {"web events": "SIGTERM", "web containers": "web-1 created", "db reaches": "db"}
+
+    def test_an_excuse_covers_its_step_and_what_it_leaves_behind_but_no_later_step(self) -> None:
+        self.services["web"][facts.HAS_IDLE_EDIT] = True
+        self.assertEqual(self.play("compose up -d", self.recreated(2), self.running).excused, {facts.IDLE_EDIT})
+        del self.services["web"][facts.HAS_IDLE_EDIT]
+        dockers = facts.lasting(self.recreated(2))
+        verdict = self.play("compose up -d", dockers, self.running)
+        self.assertEqual((verdict.excused, verdict.is_partial), (set(), False))
+        self.assertIn("events after up", self.kinds("compose up -d", self.recreated(4), self.running))
+        self.assertEqual(self.kinds("compose up -d", dockers, self.running | {"db finds /data": "db.1.data=0"}), {"finds after up"})
+
+    def test_an_excuse_hides_no_other_difference_in_its_step(self) -> None:
+        self.services["web"][facts.HAS_IDLE_EDIT] = True
+        self.assertEqual(self.kinds("compose up -d", self.recreated(2), self.running | {"db answers": "02"}), {"answers after up"})
+
+    def test_a_file_with_other_content_is_lost(self) -> None:
+        found = self.judge("compose up -d", self.running, self.running | {"db finds /data": "db.1.data=0: web.1.data=0"}).differences
+        self.assertEqual([(one.key, one.is_about_data()) for one in found], [("db finds /data", True)])
+
+    def test_a_replacement_may_cost_the_containers_files_but_none_in_a_volume(self) -> None:
+        self.services["web"] |= {facts.HAS_EDITED_FILE: True, model.MOUNTS_FILES: ["./conf:/conf:ro"]}
+        self.assertEqual(self.kinds("compose up -d", self.running, self.recreated(2) | {"web finds /data": "web.2.data=0"}), {"finds after up"})
+        self.assertIn("events after up", self.kinds("compose up -d", self.running | {"web reads": "new"}, self.recreated(2)))
+        self.assertEqual(self.play("compose up -d", self.running, self.recreated(2)).excused, {facts.EDITED_FILE_REPLACES})
+
+    def test_a_dependent_may_get_a_new_container_only_behind_a_port(self) -> None:
+        self.services["web"] = {"depends_on": {"db": {"restart": True}}}
+        restart = {"db events": "SIGTERM start", "web events": "SIGTERM start"}
+        ours = self.running | restart | {"web hostname": "new in step 2", "web finds /files": "web.2.files=0",
+                                         "web overlap": "old and new ran together"}
+        self.assertIn("finds after up", self.kinds("compose up -d", self.running | restart, ours))
+        self.services["web"]["ports"] = ["80"]
+        self.assertIn(facts.DEPENDENT_IS_REPLACED, self.play("compose up -d", self.running | restart, ours).excused)
+
+    def test_we_may_keep_the_old_release_but_not_break_what_compose_keeps(self) -> None:
+        failed = {"project status": "failed"}
+        for flaw in (model.TAKEN_PORT, model.MISSING_IMAGE):
+            self.services["web"][model.FLAW] = flaw
+            self.assertIn("events after up", self.kinds("compose up -d", self.running | failed, self.stopped() | failed))
+            self.assertEqual(self.kinds("compose up -d", self.running | failed, self.running), {"status after up"})
+        self.services["web"][model.FLAW] = model.TAKEN_PORT
+        self.assertEqual(self.play("compose up -d", self.stopped() | failed, self.running | failed).excused, {facts.OLD_RELEASE_STAYS})
+
+    def test_after_a_bad_release_the_next_good_one_is_compared(self) -> None:
+        failed = {"project status": "failed"}
+        self.services["web"][model.FLAW] = model.TAKEN_PORT
+        self.play("compose up -d", self.stopped() | failed, self.running | failed)
+        del self.services["web"][model.FLAW]
+        self.assertEqual(self.kinds("compose up -d", self.recreated(3) | {"web release": "2"}, self.running), {"release after up"})
+        self.assertEqual(self.kinds("compose up -d", self.recreated(3), self.running | failed), {"status after up"})
+        self.assertFalse(self.play("compose up -d", self.recreated(3), self.running).is_partial)
+        self.assertEqual(self.ledger.aside, {})
+
+    def test_an_unhealthy_release_may_stay_only_if_the_service_has_data(self) -> None:
+        self.services["web"][model.FLAW] = model.UNHEALTHY
+        ours = self.stopped() | {"project status": "failed"}
+        self.assertEqual(self.judge("compose up -d", self.recreated(2), ours).excused, {facts.UNHEALTHY_IS_SHUNNED})
+        del self.services["web"]["volumes"]
+        self.assertIn("events after up", self.kinds("compose up -d", self.recreated(2), ours))
+
+    def test_a_service_that_is_set_aside_must_keep_its_data_and_the_others_are_compared(self) -> None:
+        self.services["web"] |= LAPTOP
+        dockers, ours = facts.lasting(self.stopped()), self.running
+        self.play("exit web 1", dockers | {"web events": "end"}, ours | {"web events": "end start"})
+        self.assertTrue(self.play("compose restart db", dockers, ours).is_partial)
+        self.assertEqual(self.kinds("compose restart db", dockers | {"db events": "SIGTERM start"}, ours), {"events after restart"})
+        self.assertEqual(self.kinds("compose start", self.running, ours | {"web finds /data": "db.1.data=0"}), {"finds after start"})
+
+    def test_steps_that_docker_has_not_recorded_count_as_not_compared(self) -> None:
+        life = Life({}, ["neighbor up -d", "compose up -d", "set a tty true", "compose up -d", "reboot", "exit a 0", "compose down"])
+        self.assertEqual(describe_coverage({"a": life, "b": life}, "node", {"a": {"n_compared": 6, "partial_steps": [6]}}),
+                         "node: 3 of 8 drawn steps were compared (37 %), and 2 with no service set aside by an earlier excuse (25 %)")
 
 
 class Resuming(unittest.TestCase):

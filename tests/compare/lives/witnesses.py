@@ -4,10 +4,13 @@ import queue
 import socket
 import struct
 import threading
+import time
 
 from engines import TIME_LIMIT_S, Failure
 from lives.facts import MARK, Process
-from lives.model import PATHS
+from lives.model import PATHS, READ_FILES, SLOW_START_S
+
+MIGRATION_S = 0.5  # long enough that a dependent which does not wait is seen
 
 
 class Gone(Exception):
@@ -62,6 +65,16 @@ class Witness:
                       (f"{self.process.service}.{step_number}{path.replace('/', '.')}", f"{MARK}{self.process.number}")])
         self.has_written = True
 
+    def migrate(self, step_number: int, status: str) -> None:
+        try:
+            self.write_once(step_number)
+            self.look({})
+            time.sleep(MIGRATION_S)
+            self.process.completed = time.monotonic()
+            self.send(["exit " + status])
+        except Gone:
+            pass  # a command has stopped it
+
     def look(self, names: dict[str, str]) -> None:
         """`names` maps each name in the file to the one that is looked up."""
         process = self.process
@@ -69,6 +82,7 @@ class Witness:
         process.hostname, addresses, process.release, process.settings = itself.split(";")
         process.addresses = set(addresses.split()) - {"127.0.0.1"}
         process.listings = dict(zip(PATHS, listings))
+        process.contents = dict(zip(READ_FILES, self.ask(["read " + path for path in READ_FILES])))
         process.reached = dict(zip(names, self.ask(["reach " + name for name in names.values()]))) if process.addresses else {}
 
 
@@ -77,7 +91,9 @@ class Witnesses:
 
     def __init__(self, directory: pathlib.Path) -> None:
         directory.mkdir()
+        (directory / "zone").write_text("UTC\n", "utf-8")  # stands for a file of the host, such as /etc/timezone
         self.all: list[Witness] = []
+        self.step_number = 0
         self.listener = socket.socket(socket.AF_UNIX)
         self.listener.bind(str(directory / "socket"))
         (directory / "socket").chmod(0o666)
@@ -103,13 +119,18 @@ class Witnesses:
                 if what == "answer":
                     witness.answers.put(rest)
                     continue
-                signal_number, time, witness.process.service = rest.split()
-                if what == "start":
-                    witness.process.started = float(time)
+                operand, moment, witness.process.service = rest.split()
+                if what == "check":
+                    witness.send(["yes" if self.is_ready(witness.process.service) else "no"])
+                elif what == "start":
+                    witness.process.started = float(moment)
+                    witness.process.is_migration = int(operand) >= 0
                     self.all.append(witness)
+                    if witness.process.is_migration:
+                        threading.Thread(target=witness.migrate, args=(self.step_number, operand), daemon=True).start()
                 else:
-                    witness.process.signals.append((float(time), int(signal_number)))
-        except ConnectionResetError:
+                    witness.process.signals.append((float(moment), int(operand)))
+        except (ConnectionResetError, Gone):
             pass  # the program ended with a request unread
         witness.process.is_alive = False
         witness.answers.put(None)
@@ -118,14 +139,20 @@ class Witnesses:
     def living(self) -> list[Witness]:
         return [witness for witness in self.all if witness.process.is_alive]
 
-    def survey(self, step_number: int, names: dict[str, str]) -> list[Process]:
-        """Has all programs write, and then look around. Raises Gone if one of them ends meanwhile."""
+    def is_ready(self, service: str) -> bool:
+        starts = [witness.process.started for witness in self.living() if witness.process.service == service]
+        return bool(starts) and time.monotonic() > max(starts) + SLOW_START_S
+
+    def survey(self, names: dict[str, str]) -> list[Process]:
+        """Has all programs write, and then look around. Raises Gone if one of them ends meanwhile, or is about to."""
         living = self.living()
+        if any(witness.process.is_migration for witness in living):
+            raise Gone
         for witness in living:
             witness.process.is_paused = is_frozen(witness.pid)
         awake = [witness for witness in living if not witness.process.is_paused]
         for witness in awake:
-            witness.write_once(step_number)
+            witness.write_once(self.step_number)
         for witness in awake:
             witness.look(names if awake == living else {})  # a paused program would leave its callers waiting
         return [witness.process for witness in living]
