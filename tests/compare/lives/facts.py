@@ -45,7 +45,7 @@ DEPENDENT_IS_REPLACED = "a dependent behind a port is restarted in a new contain
 EDITED_FILE_REPLACES = "an edited file arrives in a new container"
 ORPHAN_IN_THE_WAY = "Compose fails over the name of an orphan that it removes"
 OLD_RELEASE_STAYS = "a bad release leaves the old one running"
-UNHEALTHY_IS_SHUNNED = "a release that fails its health check has failed"
+UNHEALTHY_FAILS = "a release that fails its health check has failed"
 FAILURE_BY_CHANCE = "chance decides how far a failing command gets"
 
 

@@ -17,7 +17,7 @@ HALF_APPLIED_FLAWS = {model.TAKEN_PORT, model.UNHEALTHY, model.FAILING_MIGRATION
 
 # For how long an excuse sets its service aside:
 FOR_ONE_STEP = {facts.IDLE_EDIT, facts.DEPENDENT_IS_REPLACED, facts.EDITED_FILE_REPLACES}  # and only its history
-UNTIL_DEPLOY = {facts.OLD_RELEASE_STAYS, facts.UNHEALTHY_IS_SHUNNED, facts.FAILURE_BY_CHANCE, facts.SCALE_ONLY_SCALES}
+UNTIL_DEPLOY = {facts.OLD_RELEASE_STAYS, facts.FAILURE_BY_CHANCE, facts.SCALE_ONLY_SCALES}
 UNTIL_ALIKE = {facts.RESTART_WITHOUT_POLICY, facts.FINISHED_STAYS, facts.SIDECAR_FOLLOWS, facts.SIGNAL_IS_NO_STOP,
                facts.SIDECAR_RETURNS}
 ENDING_KINDS = {facts.DATA_STAYS_APART, facts.ORPHAN_IN_THE_WAY}  # after these, the engines run different projects
@@ -109,7 +109,7 @@ class Ledger:
         if FAILED not in step.ours or flaws - HALF_APPLIED_FLAWS or aspect in (*facts.DATA_ASPECTS, "reaches"):
             return ""
         if key == FAILED:
-            return facts.UNHEALTHY_IS_SHUNNED if model.UNHEALTHY in flaws else ""
+            return facts.UNHEALTHY_FAILS if model.UNHEALTHY in flaws else ""
         is_spared_by_docker = f"{subject} running" in step.dockers and f"{subject} events" not in step.dockers
         if is_spared_by_docker and step.differs(subject, ("events", *VERSION_ASPECTS)):
             return ""
@@ -119,10 +119,10 @@ class Ledger:
         service = step.services.get(subject, {})
         if model.FLAW not in service:
             return facts.OLD_RELEASE_STAYS if n_ours >= n_before else ""
-        if all(self.previous.get(f"{subject} {aspect}") == step.ours.get(f"{subject} {aspect}") for aspect in VERSION_ASPECTS):
-            return facts.OLD_RELEASE_STAYS
-        has_data = any(source_of(subject, path, step) for path in model.PATHS)
-        return facts.UNHEALTHY_IS_SHUNNED if service[model.FLAW] == model.UNHEALTHY and (has_data or not n_before) else ""
+        # A new task that is not healthy may run beside the old one, or in its place as in Docker.
+        kept = ("answers",) if service[model.FLAW] == model.UNHEALTHY else VERSION_ASPECTS
+        is_kept = all(self.previous.get(f"{subject} {aspect}") == step.ours.get(f"{subject} {aspect}") for aspect in kept)
+        return facts.OLD_RELEASE_STAYS if is_kept and n_ours >= n_before else ""
 
     def kind_of_leader(self, key: str, step: Step) -> str:
         """A service shares the excuse of another one that it follows, if that one has started or stopped on one engine only."""
@@ -201,7 +201,7 @@ class Ledger:
             self.owners[source_of(subject, path[0], step)] = difference
         elif difference.kind in (facts.SCALE_KEEPS_VOLUMES, facts.VOLUME_RETURNS):
             self.extra |= files_in(difference.ours) - files_in(difference.dockers)
-        elif difference.kind in FOR_ONE_STEP | UNTIL_DEPLOY | UNTIL_ALIKE and difference.key != FAILED:
+        elif difference.kind in FOR_ONE_STEP | UNTIL_DEPLOY | UNTIL_ALIKE:
             self.aside[subject] = difference.kind
             self.odd_runs.add(f"{subject}.{step.number}")
 

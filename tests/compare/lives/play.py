@@ -27,6 +27,7 @@ PARALLEL_LIVES = 20  # these share their reboots
 N_ADDRESSES = 100  # lives whose numbers differ by less have different ports and subnets
 PARALLEL_STEPS = 5
 POLL_S = 0.3
+UNHEALTHY_WAIT_S = 8  # swarmctl would give a check that always fails ten minutes to pass
 UNSETTLED_S = 45  # how much longer a replay waits while `ps` disagrees with the programs
 
 
@@ -133,9 +134,14 @@ class Player(Project):
         self.known |= file["services"]
         self.names |= model.names_of(self.services)
 
+    def is_unhealthy(self) -> bool:
+        return any(service.get(model.FLAW) == model.UNHEALTHY for service in self.services.values())
+
     def compose(self, words: list[str], is_neighbor: bool = False) -> list[str]:
         if self.options.laptop and words[0] in ("up", "create", "run") and "--pull" not in words:
             words = [words[0], "--pull", "missing", *words[1:]]
+        if self.options.laptop and words[0] == "up" and self.is_unhealthy():
+            words = [words[0], "--wait-timeout", str(UNHEALTHY_WAIT_S), *words[1:]]
         project = ["-p", self.name + "n", "-f", "neighbor/compose.yml"] if is_neighbor else []
         return [*shlex.split(os.environ["COMPOSE"]), *project, *words]
 
@@ -200,8 +206,7 @@ class Player(Project):
         with self.turn("commands"):
             status = {} if self.act(step) else {"project status": "failed"}
         patience_s = self.options.patience * (3 if step == "reboot" else 1)
-        is_unhealthy = any(service.get(model.FLAW) == model.UNHEALTHY for service in self.services.values())
-        if dockers is not None and ("project status" in dockers) != bool(status) and not is_unhealthy:
+        if dockers is not None and ("project status" in dockers) != bool(status) and not self.is_unhealthy():
             patience_s = 0  # waiting can't change the status
         self.deadline = time.monotonic() + patience_s
         previous = None

@@ -399,12 +399,12 @@ class Judging(unittest.TestCase):
         self.assertFalse(self.play("compose up -d", self.recreated(3), self.running).is_partial)
         self.assertEqual(self.ledger.aside, {})
 
-    def test_an_unhealthy_release_may_stay_only_if_the_service_has_data(self) -> None:
+    def test_an_unhealthy_release_may_fail_the_command_but_not_leave_its_service_down(self) -> None:
+        failed = {"project status": "failed"}
+        self.assertEqual(self.kinds("compose up -d", self.recreated(2), self.recreated(2) | failed), {"status after up"})
         self.services["web"][model.FLAW] = model.UNHEALTHY
-        ours = self.stopped() | {"project status": "failed"}
-        self.assertEqual(self.judge("compose up -d", self.recreated(2), ours).excused, {facts.UNHEALTHY_IS_SHUNNED})
-        del self.services["web"]["volumes"]
-        self.assertIn("events after up", self.kinds("compose up -d", self.recreated(2), ours))
+        self.assertIn("events after up", self.kinds("compose up -d", self.recreated(2), self.stopped() | failed))
+        self.assertEqual(self.play("compose up -d", self.recreated(2), self.recreated(2) | failed).excused, {facts.UNHEALTHY_FAILS})
 
     def test_a_service_that_is_set_aside_must_keep_its_data_and_the_others_are_compared(self) -> None:
         self.services["web"] |= LAPTOP
