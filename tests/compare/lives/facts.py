@@ -43,6 +43,8 @@ HAS_EDITED_FILE = "x-has-edited-file"  # and with this one if a file that it mou
 VOLUME_FOR_USER = "a new volume at a path that the image lacks is made for the service's user"
 DEPENDENT_IS_REPLACED = "a dependent behind a port is restarted in a new container"
 EDITED_FILE_REPLACES = "an edited file arrives in a new container"
+MIGRATION_IS_FRESH = "each run of a migration has a new container"
+MIGRATION_BY_NAME = "start and restart repeat a migration only if they name it"
 ORPHAN_IN_THE_WAY = "Compose fails over the name of an orphan that it removes"
 OLD_RELEASE_STAYS = "a bad release leaves the old one running"
 UNHEALTHY_FAILS = "a release that fails its health check has failed"
@@ -384,6 +386,9 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
         return SIDECAR_RETURNS
     if aspect in ("events", "hostname") and (kind := kind_of_replacement(subject, dockers, ours, step, services)):
         return kind
+    has_migrated = MIGRATES in service and f"{subject} migrated" in ours and ours[f"{subject} migrated"] == dockers.get(f"{subject} migrated")
+    if aspect == "hostname" and has_migrated and f"{subject} events" in ours:
+        return MIGRATION_IS_FRESH
     if aspect == "overlap" and key in ours and "ports" in service and not has_data:
         return OVERLAP_BEHIND_PORT
     if aspect in ("events", "running"):
@@ -401,9 +406,11 @@ def kind_of(key: str, dockers: Facts, ours: Facts, step: str, services: Services
         if verb == "scale" and service.get(IS_FROM_LAPTOP) and (is_recreated or is_dependency) and n_ours < n_dockers:
             return SCALE_ONLY_SCALES
         only_starts = set(dockers.get(f"{subject} events", "").split()) == {"start"}
-        has_migrated = MIGRATES in service and f"{subject} migrated" in ours and all(
-            dockers.get(f"{subject} {aspect}") == ours.get(f"{subject} {aspect}") for aspect in ("migrated", "hostname"))
-        is_run_again = (verb == "up" and subject in finished and only_starts) or (verb in ("up", "run") and has_migrated)
+        # Docker's host name stays only if its container does, and so its version.
+        is_repeated = has_migrated and dockers.get(f"{subject} hostname") == ours.get(f"{subject} hostname")
+        if verb in ("start", "restart") and is_repeated and not we_start and subject not in step.split():
+            return MIGRATION_BY_NAME
+        is_run_again = (verb == "up" and subject in finished and only_starts) or (verb in ("up", "run") and is_repeated)
         if is_run_again and not we_start and service.get(IS_FROM_LAPTOP):
             return FINISHED_STAYS
         anchors = [service.get("network_mode", "").partition(":")[2], *service.get("volumes_from", [])]

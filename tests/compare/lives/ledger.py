@@ -16,7 +16,8 @@ HISTORY_ASPECTS = ("events", "overlap", "order", "keeps", "hostname")  # how it 
 HALF_APPLIED_FLAWS = {model.TAKEN_PORT, model.UNHEALTHY, model.FAILING_MIGRATION}  # Compose changes nothing for the others
 
 # For how long an excuse sets its service aside:
-FOR_ONE_STEP = {facts.IDLE_EDIT, facts.DEPENDENT_IS_REPLACED, facts.EDITED_FILE_REPLACES}  # and only its history
+FOR_ONE_STEP = {facts.IDLE_EDIT, facts.DEPENDENT_IS_REPLACED, facts.EDITED_FILE_REPLACES, facts.MIGRATION_IS_FRESH,
+                facts.MIGRATION_BY_NAME}  # and only its history
 UNTIL_DEPLOY = {facts.OLD_RELEASE_STAYS, facts.FAILURE_BY_CHANCE, facts.SCALE_ONLY_SCALES}
 UNTIL_ALIKE = {facts.RESTART_WITHOUT_POLICY, facts.FINISHED_STAYS, facts.SIDECAR_FOLLOWS, facts.SIGNAL_IS_NO_STOP,
                facts.SIDECAR_RETURNS}
@@ -164,13 +165,15 @@ class Ledger:
             ours[key] = dockers[key] = ABSENT
 
     def discount(self, step: Step) -> tuple[Facts, Facts]:
-        """Returns Docker's facts and ours, without the files and names that an excuse accounts for."""
+        """Returns Docker's facts and ours, without the files, names and host names that an excuse accounts for."""
         dockers, ours = dict(step.dockers), dict(step.ours)
         absent = {name: step.services.get(name, {}) for name in self.aside if not self.is_state_compared(name, step)}
         names = {name.removeprefix("${LIFE}-") for name in model.names_of(absent)}
         for key in [key for key in dockers | ours if dockers.get(key) != ours.get(key)]:
             if aspect_of(key) == "finds":
                 self.discount_files(key, dockers, ours, step)
+            elif aspect_of(key) == "hostname" and (dockers.get(key), ours.get(key)) in self.hostnames:
+                ours[key] = dockers[key]
             elif aspect_of(key) == "reaches":
                 for side in (dockers, ours):
                     value = side.get(key, "")
@@ -185,8 +188,6 @@ class Ledger:
             return False  # discount_files has left only what counts
         if subject in self.aside and (aspect in HISTORY_ASPECTS or not self.is_state_compared(subject, step)):
             return True
-        if aspect == "hostname":
-            return values in self.hostnames
         owner = self.owners.get(source_of(subject, path[0], step)) if path else None
         if aspect == "owner":
             return owner is not None and values == (owner.dockers, owner.ours)

@@ -234,6 +234,14 @@ class Classifying(unittest.TestCase):
         self.assertEqual(self.kinds({"web migrated": "release 2", "web events": "end start"}, ran, "compose up -d", migration),
                          ["events after up"])
 
+    def test_a_migration_may_run_in_a_new_container_and_must_run_if_it_is_named(self) -> None:
+        migration, ran = {model.MIGRATES: True}, {"web migrated": "release 1", "web hostname": "new in step 1"}
+        again = ran | {"web events": "end start"}
+        self.assertEqual(self.kinds(again, again | {"web hostname": "new in step 4"}, "compose up", migration), [facts.MIGRATION_IS_FRESH])
+        self.assertEqual(self.kinds(again, ran, "compose restart", migration), [facts.MIGRATION_BY_NAME])
+        self.assertEqual(self.kinds(again, ran, "compose restart web", migration), ["events after restart"])
+        self.assertEqual(self.kinds(again, ran, "compose up -d", migration), ["events after up"])
+
     def test_a_volume_is_the_users_only_if_it_is_new_and_the_image_lacks_its_path(self) -> None:
         ours = {"web owner /uploads": "70:70"}
         for mount in ("one:/uploads", "/uploads"):
