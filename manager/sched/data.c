@@ -350,6 +350,7 @@ static struct home_node describe_best(const struct home_search *search)
 	}
 	home.is_recorded = true;
 	home.has_own_data = other == NULL && best->tie->hold == HOLD_HARD;
+	home.has_shared_data = other != NULL && best->affinity == AFFINITY_SHARED_COPY;
 	home.subject = other == NULL || ties_find(&c->members[0].ties, best->tie->name) != NULL
 			       ? sw_asprintf("its %s", tie)
 			       : sw_asprintf("it must run beside %s, whose %s",

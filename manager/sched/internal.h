@@ -204,11 +204,12 @@ void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task
 
 /** A task's home node is the node that has its data or its companions (data.c). */
 struct home_node {
-	uint64_t node_id;  /* 0 if any node will do */
-	char *subject;     /* what is there, as in `its volume "db"` */
-	char *volume;      /* the tie's name; NULL for a bridge network */
-	bool is_recorded;  /* a VolumeCopy leads to the node, rather than a task */
-	bool has_own_data; /* the data is the task's own, and the task must not leave it */
+	uint64_t node_id;     /* 0 if any node will do */
+	char *subject;        /* what is there, as in `its volume "db"` */
+	char *volume;         /* the tie's name; NULL for a bridge network */
+	bool is_recorded;     /* a VolumeCopy leads to the node, rather than a task */
+	bool has_own_data;    /* the data is the task's own, and the task must not leave it */
+	bool has_shared_data; /* the task mounts the data, but so far only a companion has used it */
 	/* The node has yet to report whether a shared directory is its own or a file server's. */
 	bool is_undecided;
 	const Pb__VolumeGroup *group; /* governs the task's own data, so it can run nowhere else */

@@ -111,6 +111,39 @@ static char *await_anchor(const struct binding *b, const Pb__Anchor *anchor,
 			   node_info_hostname(node_info_get(b->sched, elsewhere->node_id)));
 }
 
+static bool is_mounted_by_anchor(const struct binding *b, const char *volume)
+{
+	const Pb__TaskSpec *spec = b->group->revision->task;
+
+	for (size_t i = 0; i < spec->n_anchors; i++) {
+		const Pb__Service *anchor = (const Pb__Service *)store_tx_find_by_name(
+			b->tx, PB__KIND__KIND_SERVICE, spec->anchors[i]->service);
+
+		if (anchor == NULL)
+			continue;
+		sw_auto(ties) struct ties ties = ties_of_slot(anchor, b->task->slot);
+
+		if (ties_find(&ties, volume) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Whether the sidecar would find an empty copy of its data on any other node. It finds what its
+ * anchor mounts wherever that is, and several replicas pair up with the anchor's by slot.
+ */
+static bool is_bound_to_data(const struct binding *b, const struct home_node *home)
+{
+	bool joins_third_service = home->has_shared_data &&
+				   b->group->service->spec->replicas == 1 &&
+				   !is_mounted_by_anchor(b, home->volume);
+
+	return (home->has_own_data || joins_third_service) &&
+	       !is_excluded_by_constraints(b->sched, b->group,
+					   node_info_get(b->sched, home->node_id));
+}
+
 uint64_t sched_bind_sidecar(const struct sched *s, struct store_tx *tx, const struct task_group *g,
 			    const Pb__Task *t, char **ret_reason)
 {
@@ -118,14 +151,14 @@ uint64_t sched_bind_sidecar(const struct sched *s, struct store_tx *tx, const st
 	const Pb__TaskSpec *spec = g->revision->task;
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, spec->n_anchors);
 	sw_auto(home_node) struct home_node home = sched_find_home_node(s, tx, g, t, NULL, 0);
+	const bool is_bound = is_bound_to_data(&b, &home);
 	Pb__Task *edited;
 
-	if (!home.has_own_data ||
-	    is_excluded_by_constraints(s, g, node_info_get(s, home.node_id))) {
+	if (!is_bound) {
 		home_node_fini(&home);
 		home = (struct home_node){.node_id = t->node_id};
 	}
-	*ret_reason = home.has_own_data ? check_node(&b, &home) : NULL;
+	*ret_reason = is_bound ? check_node(&b, &home) : NULL;
 	for (size_t i = 0; *ret_reason == NULL && i < spec->n_anchors; i++) {
 		const Pb__Task *found = find_anchor_task(&b, spec->anchors[i], home.node_id);
 
