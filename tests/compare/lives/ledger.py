@@ -79,6 +79,13 @@ def source_of(subject: str, path: str, step: Step) -> str:
     return sources.get(path) or sources.get(path.rpartition("/")[0] or path, "")
 
 
+def is_cost_of_success(difference: Difference, step: Step) -> bool:
+    """If a deploy fails only in Docker, the containers that it recreates here lose their own files."""
+    subject, aspect, *path = difference.key.split()
+    is_recreated = FAILED not in step.ours and "start" in step.ours.get(f"{subject} events", "")
+    return aspect == "finds" and is_recreated and not source_of(subject, path[0], step)
+
+
 def leaders_of(service: Service) -> set[str]:
     """Returns the services whose replacement also restarts or replaces this one."""
     awaited = service.get("depends_on", {})
@@ -157,7 +164,10 @@ class Ledger:
         lacking = {file for file in theirs - own if self.may_lack(subject, path, file, step)}
         if self.is_state_compared(subject, step):
             extra = {file for file in own - theirs if self.may_have(subject, path, file, step)}
-            dockers[key], ours[key] = without_words(dockers.get(key, ""), lacking), without_words(ours.get(key, ""), extra)
+            # Which replicas have these depends on which have run.
+            uneven = {file for file in theirs & own if run_of(file) in self.odd_runs and "|" in dockers[key] + ours[key]}
+            dockers[key] = without_words(dockers.get(key, ""), lacking | uneven)
+            ours[key] = without_words(ours.get(key, ""), extra | uneven)
             return
         # The engines may run different versions, with different mounts. But what both had there must not go only here.
         lost = theirs & files_in(self.previous.get(key, "")) - own - lacking
@@ -254,7 +264,7 @@ class Ledger:
             if not forgiven:
                 break
             if ending := {difference.kind for difference in forgiven} & ENDING_KINDS:
-                remaining = [difference for difference in differences if difference not in forgiven]
+                remaining = [one for one in differences if one not in forgiven and not is_cost_of_success(one, step)]
                 return Verdict(remaining, ending, bool(unlike), is_last=True, ledger=after)
             for difference in forgiven:
                 after.note(difference, step)

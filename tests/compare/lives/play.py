@@ -178,7 +178,10 @@ class Player(Project):
         n_expected = states.count("running") + states.count("paused") + self.has_neighbor
         is_going = any(model.RUN_SUFFIX in line and line.endswith("exited") for line in lines) and self.options.record
         is_changing = is_going or "restarting" in states or "removing" in states
-        if outcome.returncode != 0 or is_changing or n_expected != len(self.witnesses.living()):
+        # `ps` lists one container for each replica, although its unhealthy successor may run beside it.
+        n_unlisted = len(self.witnesses.living()) - n_expected
+        is_listed = n_unlisted == 0 or (n_unlisted > 0 and self.is_unhealthy() and not self.options.record)
+        if outcome.returncode != 0 or is_changing or not is_listed:
             self.last_listing = outcome.stdout
             if self.options.record or time.monotonic() < self.deadline + UNSETTLED_S:
                 return None

@@ -365,6 +365,20 @@ class Judging(unittest.TestCase):
         self.assertIn("events after up", self.kinds("compose up -d", self.recreated(4), self.running))
         self.assertEqual(self.kinds("compose up -d", dockers, self.running | {"db finds /data": "db.1.data=0"}), {"finds after up"})
 
+    def test_replicas_may_differ_in_who_has_run_but_one_must_have_each_file(self) -> None:
+        self.services["web"][facts.HAS_IDLE_EDIT] = True
+        ours = self.recreated(2) | {"web events": "start", "web finds /files": "web.1.files=0 | web.2.files=0"}
+        self.assertEqual(self.kinds("compose up -d", self.recreated(2), ours), set())
+        self.assertEqual(self.kinds("compose up -d", self.recreated(2), ours | {"web finds /data": "web.2.data=0 | db.1.data=0"}),
+                         {"finds after up"})
+
+    def test_a_deploy_that_fails_only_in_docker_must_keep_the_volumes(self) -> None:
+        step, dockers = "compose up -d --remove-orphans", self.running | {"project status": "failed"}
+        self.assertIn("status after up", self.kinds(step, dockers, self.recreated(2)))
+        self.services["project"] = {facts.HAS_NAME_OF_ORPHAN: True}
+        self.assertEqual(self.kinds(step, dockers, self.recreated(2) | {"web finds /data": "web.2.data=0"}), {"finds after up"})
+        self.assertTrue(self.play(step, dockers, self.recreated(2)).is_last)
+
     def test_an_excuse_hides_no_other_difference_in_its_step(self) -> None:
         self.services["web"][facts.HAS_IDLE_EDIT] = True
         self.assertEqual(self.kinds("compose up -d", self.recreated(2), self.running | {"db answers": "02"}), {"answers after up"})
