@@ -396,7 +396,7 @@ static char *advise(const struct store *store, const struct spot *one, const str
 		return sw_asprintf("Try again once %s is back",
 				   row_node_name(store, is_up(store, one->node_id) ? other->node_id
 										   : one->node_id));
-	bool is_first_movable = member_name_is_valid(one->tie->name);
+	bool is_first_movable = other->tie == NULL || member_name_is_valid(one->tie->name);
 	const struct spot *from = is_first_movable ? one : other;
 	const struct spot *to = is_first_movable ? other : one;
 	sw_autofree char *move = tie_command("move", from->tie->name);
@@ -409,7 +409,10 @@ static int refuse(const struct store_tx *tx, const struct spot *one, const struc
 		  struct sw_error *err)
 {
 	const struct store *store = store_tx_get_store(tx);
-	sw_autofree char *first = tie_describe(one->tie), *second = tie_describe(other->tie);
+	sw_autofree char *first = tie_describe(one->tie);
+	sw_autofree char *second = other->tie != NULL
+					   ? tie_describe(other->tie)
+					   : sw_asprintf("service %s", other->service->spec->name);
 	sw_autofree char *advice = advise(store, one, other);
 
 	return sw_fail(err, SW_EPRECOND,
@@ -419,9 +422,9 @@ static int refuse(const struct store_tx *tx, const struct spot *one, const struc
 		       row_node_name(store, other->node_id), advice);
 }
 
-/* An anchor with data of its own does not follow its sidecar. */
-static int check_anchor(const struct store_tx *tx, const struct spot *own, const char *name,
-			struct sw_error *err)
+/* An anchor with data of its own does not follow its sidecar, even if it could do without that. */
+static int check_anchor(const struct store_tx *tx, const struct sched *sched,
+			const struct spot *own, const char *name, struct sw_error *err)
 {
 	const Pb__Service *anchor =
 		(const Pb__Service *)store_tx_find_by_name(tx, PB__KIND__KIND_SERVICE, name);
@@ -434,7 +437,12 @@ static int check_anchor(const struct store_tx *tx, const struct spot *own, const
 	for (size_t i = 0; i < spots.n; i++)
 		if (spots.items[i].node_id == own->node_id)
 			return 0;
-	return spots.n > 0 ? refuse(tx, own, &spots.items[0], err) : 0;
+	if (spots.n > 0)
+		return refuse(tx, own, &spots.items[0], err);
+	const struct spot home = {anchor, /* slot */ 1, /* tie */ NULL,
+				  sched_find_first_home(sched, tx, anchor)};
+
+	return home.node_id != 0 && home.node_id != own->node_id ? refuse(tx, own, &home, err) : 0;
 }
 
 static int check_service(const struct store_tx *tx, const struct sched *sched, const Pb__Service *s,
@@ -454,7 +462,7 @@ static int check_service(const struct store_tx *tx, const struct sched *sched, c
 	if (task->n_anchors == 0 || sched_find_first_home(sched, tx, s) != own->node_id)
 		return 0;
 	for (size_t i = 0; i < task->n_anchors; i++)
-		if (check_anchor(tx, own, task->anchors[i]->service, err) != 0)
+		if (check_anchor(tx, sched, own, task->anchors[i]->service, err) != 0)
 			return err->code;
 	return 0;
 }
