@@ -213,10 +213,11 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	fixture_fini(&f);
 }
 
-#define COMPOSE        "spec { labels { key: swarm.rules value: compose } } "
-#define COMPLETED_TASK "state: TASK_COMPLETE desired: TASK_SHUTDOWN "
-#define NEVER_RESTART  "spec { task { restart { condition: RESTART_NONE } } } "
-#define FAILED_TASK    "state: TASK_FAILED desired: TASK_SHUTDOWN "
+#define COMPOSE          "spec { labels { key: swarm.rules value: compose } } "
+#define COMPLETED_TASK   "state: TASK_COMPLETE desired: TASK_SHUTDOWN "
+#define NEW_PENDING_TASK "state: TASK_PENDING created_ms: 1000000 "
+#define NEVER_RESTART    "spec { task { restart { condition: RESTART_NONE } } } "
+#define FAILED_TASK      "state: TASK_FAILED desired: TASK_SHUTDOWN "
 #define JOB(state)                                                                             \
 	"spec { mode: REPLICATED_JOB } job { history { number: 2 revision_id: r state: " state \
 	" } "                                                                                  \
@@ -292,7 +293,12 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{WAITING,
 		 1,
 		 "",
-		 {"state: TASK_PENDING reason: REASON_OTHER message: \"" TASK_LACKS_GRANT "\""}},
+		 {NEW_PENDING_TASK "reason: REASON_OTHER message: \"" TASK_LACKS_GRANT "\""}},
+		/* A replica that had no place before the command does not hold it up. */
+		{CONVERGED, 1, "", {"state: TASK_PENDING created_ms: 999999"}},
+		{CONVERGED, 1, "", {NEW_PENDING_TASK "lacked_place: true"}},
+		{WAITING, 1, "", {NEW_PENDING_TASK}},
+		{WAITING, 0, "", {"state: TASK_PENDING", "state: TASK_PENDING"}},
 		{FAILED, 0, JOB("JOB_REPLACED")},
 		{WAITING, 1, "", {"restarts: 9 restarting: true revision_id: old"}},
 		{WAITING, 1, "", {"restarts: 9 " FAILED_TASK}},
@@ -336,7 +342,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{WAITING,
 		 1,
 		 "",
-		 {"state: TASK_PENDING message: \"" TASK_LACKS_GRANT "; 1 node not available\""}},
+		 {NEW_PENDING_TASK "message: \"" TASK_LACKS_GRANT "; 1 node not available\""}},
 		{FAILED, 1, "", {FAILED_TASK "state_ms: 1000000 message: \"post_start hook 1\""}},
 		{WAITING, 1, "", {FAILED_TASK "state_ms: 5 message: \"post_start hook 1\""}},
 		{CONVERGED, 0, JOB("JOB_FAILED") "spec { schedule { } }"},
