@@ -41,9 +41,15 @@ static bool is_outdated(const struct service_view *v, const Pb__Service *s, cons
 {
 	const Pb__Revision *own = store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id),
 			   *current = store_tx_get(v->tx, PB__KIND__KIND_REVISION, s->revision_id);
+	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
 
-	return own != NULL && current != NULL &&
-	       revision_family_id(own) != revision_family_id(current);
+	if (own == NULL || current == NULL || own->id == current->id)
+		return false;
+	/* A change of placement alone replaces only the tasks whose node it rules out. */
+	bool must_leave = n != NULL && task_counts_as_replica(t) &&
+			  !v->orch->placement.task_may_stay(current->task, n);
+
+	return revision_family_id(own) != revision_family_id(current) || must_leave;
 }
 
 /* Whether only the newest version of the dependency `s` can meet the condition. */
