@@ -116,12 +116,31 @@ static void note_selected_services(struct deploy *d)
 		d->selected_services[i] = sw_strdup(spec->services[i]->name);
 }
 
+/*
+ * If the deploy has to wait for a registry anyway, it can still learn the digests. Without them, the
+ * next deploy would take the same image for a new one, and run the migration again.
+ */
+static int outlast_outage(struct deploy *d, struct sw_error *err)
+{
+	sw_auto(deploy_request) struct deploy_request request = {0};
+
+	if (!d->has_unresolved_image || !deploy_checks_starts(d) || d->intent->is_dry_run)
+		return 0;
+	if (request_make(d, &request, err) != 0)
+		return err->code;
+	sw_auto(review) struct review review = deploy_begin_review(d, &request.message.base);
+
+	if (review_clear_obstacles(&review, err) != 0)
+		return add_position(d, err);
+	return deploy_pin_late(d, &review.clearing.fetches, err);
+}
+
 int deploy_apply(struct deploy *d, struct sw_error *err)
 {
 	sw_auto(deploy_request) struct deploy_request request = {0};
 
 	note_selected_services(d); /* a merge may add those that are only kept */
-	if (request_make(d, &request, err) != 0)
+	if (outlast_outage(d, err) != 0 || request_make(d, &request, err) != 0)
 		return err->code;
 	sw_auto(review) struct review review = deploy_begin_review(d, &request.message.base);
 

@@ -23,6 +23,9 @@ struct project_terms deploy_project_terms(const struct deploy *d);
 int deploy_build_images(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 /** Puts the digests of the remaining images into the spec, and the ports that routes take from them. */
 int deploy_pin_images(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
+/** Looks up again those of `images`, which is a set of names, that have no digest yet. */
+int deploy_pin_late(struct deploy *d, const struct sw_strmap *images,
+		    struct sw_error *err) SW_MUST_CHECK;
 
 /* early_review.c */
 /** If a person is there and builds lie ahead, asks about a dry run's risks. Sets d->agreed. */

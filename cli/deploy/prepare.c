@@ -119,6 +119,24 @@ int deploy_pin_images(struct deploy *d, struct sw_error *err)
 	return 0;
 }
 
+int deploy_pin_late(struct deploy *d, const struct sw_strmap *images, struct sw_error *err)
+{
+	const struct resolver resolver = {d->client, d->out, deploy_latest_facts(d),
+					  d->intent->sends_logins, d->builds.unbuilt_images};
+	const Pb__StackSpec *spec = d->project->spec;
+	sw_autofree Pb__ServiceSpec **late = sw_new_n(Pb__ServiceSpec *, spec->n_services + 1);
+	size_t n_late = 0;
+
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ContainerSpec *c = spec->services[i]->task->container;
+		bool may_pin = strchr(c->image, '@') == NULL && !sw_streq(c->pull_policy, "never");
+
+		if (may_pin && sw_strmap_has(images, c->image))
+			late[n_late++] = spec->services[i];
+	}
+	return resolve_images(&resolver, late, n_late, RESOLVE_ALWAYS, err);
+}
+
 static int send_logins(struct deploy *d, struct sw_error *err)
 {
 	const Pb__StackSpec *spec = d->project->spec;

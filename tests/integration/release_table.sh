@@ -2,6 +2,7 @@
 # Test: functional, 130 s
 # A table of bad releases by ways to deploy. Each release also changes the database and brings a migration, and none of
 # that may happen. Then releases that must wait for a registry or a node. A visitor never loses a request.
+# shellcheck disable=SC2016
 set -uo pipefail
 LAB=${LAB:-reltable}
 # shellcheck source=tests/integration/lib.sh
@@ -142,8 +143,19 @@ rm "$work_dir/outage"
 check "it succeeds once the registry is back" wait $up_pid
 check "with its migration" output_is "1 2 3" migrations
 
-echo "== a node that is paused"
+echo "== a registry that does not even answer lookups"
 export V=4
+echo /v2/ >"$work_dir/outage"
+write_site web "image: \"$gateway/app:3\""
+up >waiting.log 2>&1 &
+up_pid=$!
+check "a deploy waits" within 60 grep "Still waiting for a node to pull" waiting.log
+rm "$work_dir/outage"
+check "and succeeds" wait $up_pid
+check "its repetition changes nothing" output_matches "No changes" up
+
+echo "== a node that is paused"
+export V=5
 before=$(state)
 check "the database's node is paused" ctl n1 node update --availability pause n2
 up >waiting.log 2>&1 &
@@ -152,6 +164,24 @@ check "a deploy says what it waits for" within 30 grep "Still waiting for shop_d
 check "nothing has changed" output_is "$before" state
 check "the node is active again" ctl n1 node update --availability active n2
 check "the deploy succeeds" wait $up_pid
+
+echo "== a database that changes alone, and can't start where its data is"
+serving_db() { ctl n1 exec shop_db hostname; }
+db=$(serving_db)
+echo 'services: {db: {environment: [NEW=1]}}' >db.yaml
+check "its node is paused" ctl n1 node update --availability pause n2
+check "the deploy times out" fails_with 3 "n2, which is paused" up -f db.yaml --timeout 2s
+check "the old version still serves" output_is "$db" serving_db
+check "the node is active again" ctl n1 node update --availability active n2
+check "the deploy succeeds" up -f db.yaml
+check "with the new version" output_is 1 ctl n1 exec shop_db sh -c 'echo $NEW'
+db=$(serving_db)
+echo 'services: {db: {environment: [NEW=1], deploy: {placement: {constraints: !override [node.hostname == n1]}}}}' >db.yaml
+check "a constraint rules out its node" fails_with 3 "volume move shop_data" up -f db.yaml --timeout 2s
+check "the old version still serves" output_is "$db" serving_db
+check "the advice works" laptop volume move shop_data
+check "the data has come along" within 20 output_is "1 2 3 4 5" migrations
+sed -i 's/== n2/== n1/' compose.yaml
 
 echo "== a release that fails only on its node"
 write_site web "image: \"$gateway/app:2\", user: nobody-at-all"
@@ -163,7 +193,7 @@ check "nor a migration that fails, if only that has changed" \
 check "the old release is deployed again" up
 touch "$work_dir/enough"
 wait $visitor
-check "every request got a good release" output_is "1 2 3 4" xargs <<<"$(sort -u "$work_dir/visits")"
+check "every request got a good release" output_is "1 2 3 4 5" xargs <<<"$(sort -u "$work_dir/visits")"
 
 echo "== a replica without a node"
 write_pool() { # VERSION
