@@ -44,14 +44,16 @@ static bool opens(Pb__PortConfig *const *ports, size_t n, uint32_t target)
 static char *describe(const char *service, const Pb__PortConfig *p)
 {
 	bool is_ingress = p->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;
+	sw_autofree char *port =
+		p->published != 0 ? sw_asprintf("port %u", p->published) : sw_strdup("a free port");
 
-	return sw_asprintf("service %s opens port %u (%s) on all addresses of %s, and a host's "
+	return sw_asprintf("service %s opens %s (%s) on all addresses of %s, and a host's "
 			   "firewall, such as "
 			   "ufw, does not cover published ports. To keep it private, publish it as "
 			   "\"127.0.0.1:%u:%u\", or not at all: other services need no published "
 			   "port, and you "
 			   "can use \"swarmctl port-forward %s %u\"",
-			   service, p->target, name_database(p->target),
+			   service, port, name_database(p->target),
 			   is_ingress ? "every node" : "its node", p->published ?: p->target,
 			   p->target, service, p->target);
 }
