@@ -553,6 +553,7 @@ struct home_node sched_find_home_node(const struct sched *s, const struct store_
 	c = companions_find(tx, g->service, g->revision->task, t);
 	has_groups = store_count(s->store, PB__KIND__KIND_VOLUME_GROUP) > 0;
 	if (has_groups && find_home_of_group(&search, &home)) {
+		home.tasks = g;
 		holders_check_home(s, tx, g, t, &c.members[0].ties, /* is_firm */ true, &home);
 		return home;
 	}
@@ -566,6 +567,7 @@ struct home_node sched_find_home_node(const struct sched *s, const struct store_
 		consider_tasks(&search, &c.members[i], placed, n_placed);
 	if (search.best.tie != NULL)
 		home = describe_best(&search);
+	home.tasks = g;
 	holders_check_home(s, tx, g, t, &c.members[0].ties,
 			   /* is_firm */ search.best.affinity > AFFINITY_UNUSED_SOFT_COPY, &home);
 	return home;
@@ -625,31 +627,73 @@ static char *describe_node_problem(const struct node_info *n, int failed_filter_
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }
 
+/* Whether the node could take the task if it were up and active, and had no other tasks. */
+static bool could_ever_take(const struct sched *s, const struct task_group *g,
+			    const struct node_info *n)
+{
+	const struct node_info empty = {.id = n->id, .node = n->node};
+
+	/* The first filter asks whether the node is up and active. */
+	for (size_t i = 1; i < sched_n_filters; i++)
+		if (!sched_filters[i].accepts(s, g, &empty))
+			return false;
+	return true;
+}
+
+static bool could_run_elsewhere(const struct sched *s, const struct home_node *h)
+{
+	struct ordered_map_iter it = ordered_map_begin(&s->nodes);
+
+	for (const struct node_info *n; (n = ordered_map_next(&it)) != NULL;)
+		if (n->id != h->node_id && could_ever_take(s, h->tasks, n))
+			return true;
+	return false;
+}
+
+/* Adds sentences to the description of a node that works, but does not take the task. */
+static void advise_on_refusal(const struct sched *s, const struct home_node *h,
+			      const struct node_info *n, struct sw_buf *b)
+{
+	bool is_active = n->node->spec->availability == PB__AVAILABILITY__ACTIVE;
+
+	if (n->node->spec->availability == PB__AVAILABILITY__PAUSE)
+		sw_buf_addf(b,
+			    ". To let it start there, run: swarmctl node update --availability "
+			    "active %s",
+			    node_info_hostname(n));
+	if (!h->is_recorded)
+		return;
+	if (is_active && !could_run_elsewhere(s, h)) {
+		sw_buf_add_str(b, ". No other node could take it either");
+		return;
+	}
+	sw_autofree char *move = tie_command("move", h->volume),
+			 *forget = tie_command("forget", h->volume);
+
+	if (member_name_is_valid(h->volume) && !tie_is_unnamed(h->volume))
+		sw_buf_addf(b, ". To take the data to another node, run: %s", move);
+	/* Giving up the data is no advice for a node that lacks room: the data is not the obstacle. */
+	if (!is_active)
+		sw_buf_addf(b, ". To start with an empty %s elsewhere, run: %s",
+			    *h->volume == '/' ? "directory" : "volume", forget);
+}
+
 char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_node *h,
 				       int failed_filter_index)
 {
 	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, failed_filter_index);
-	sw_autofree char *advice = NULL;
+	struct sw_buf b = SW_BUF_INIT(32768);
 
-	/* Giving up the data is no advice for a node that lacks room: the data is not the obstacle. */
-	if (h->is_recorded && !node_can_store(n->node)) {
-		advice = suggest_ways_out(s, h);
+	sw_buf_addf(&b, "%s is on %s, which %s", h->subject, node_info_hostname(n), problem);
+	if (node_can_store(n->node)) {
+		advise_on_refusal(s, h, n, &b);
 	} else if (h->is_recorded) {
-		sw_autofree char *move = tie_command("move", h->volume),
-				 *forget = tie_command("forget", h->volume);
-		struct sw_buf b = SW_BUF_INIT(16384);
+		sw_autofree char *advice = suggest_ways_out(s, h);
 
-		if (member_name_is_valid(h->volume) && !tie_is_unnamed(h->volume))
-			sw_buf_addf(&b, "To take the data to another node, run: %s", move);
-		if (n->node->spec->availability != PB__AVAILABILITY__ACTIVE)
-			sw_buf_addf(&b, "%sTo start with an empty %s elsewhere, run: %s",
-				    b.len > 0 ? ". " : "",
-				    *h->volume == '/' ? "directory" : "volume", forget);
-		advice = b.len > 0 ? sw_buf_take(&b) : NULL;
+		sw_buf_addf(&b, ". %s", advice);
 	}
-	return sw_asprintf("%s is on %s, which %s%s%s", h->subject, node_info_hostname(n), problem,
-			   advice != NULL ? ". " : "", advice ?: "");
+	return sw_buf_take(&b);
 }
 
 static Pb__Task first_task_of(const Pb__Service *s)

@@ -215,6 +215,7 @@ struct home_node {
 	const Pb__VolumeGroup *group; /* governs the task's own data, so it can run nowhere else */
 	bool can_promote; /* the group has a complete mirror where the constraints allow the task */
 	char *obstacle;   /* why it can't run there either, or NULL */
+	const struct task_group *tasks; /* what the task asks of a node; borrowed */
 };
 /** `placed` lists the tasks placed so far in this pass. */
 struct home_node sched_find_home_node(const struct sched *s, const struct store_tx *tx,
