@@ -10,6 +10,7 @@
 #include "manager/data/history.h"
 #include "manager/store/completion.h"
 #include "manager/store/features.h"
+#include "proto/condition/placeless.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -52,12 +53,39 @@ static bool has_never_started(const struct store *s, const Pb__Service *service,
 	return condition_is_down(&c);
 }
 
+/* Whether the generation's update has started no task, because no node takes one. */
+static bool has_found_no_node(const struct store *s, const Pb__Service *service,
+			      const Pb__StackGeneration *g)
+{
+	const Pb__UpdateStatus *u = service->update;
+	struct store_iter it = {0};
+	bool has_refused_task = false;
+
+	/* An older format does not record whether the replica had a node before. */
+	if (!store_has_feature(s, FEATURE_START_CHECKS))
+		return false;
+	if (u == NULL || u->state != PB__UPDATE_STATE__UPDATE_RUNNING ||
+	    u->started_ms < g->created_ms)
+		return false;
+	for (const Pb__Task *t; (t = store_next_service_task(s, service->id, &it)) != NULL;) {
+		if (t->revision_id != service->revision_id)
+			continue;
+		if (t->node_id != 0 && t->created_ms >= u->started_ms)
+			return false;
+		has_refused_task |= task_phase(t) == PHASE_UNPLACED && *t->message != 0 &&
+				    !task_lacked_place_before(t, u->started_ms);
+	}
+	return has_refused_task;
+}
+
 /* An update that still waits for its migration has never served, so a rollback must not go there. */
 static bool has_never_worked(const struct store *s, const Pb__Service *service,
 			     const Pb__StackGeneration *g, int64_t now_ms)
 {
 	if (service->update != NULL && service->update->state == PB__UPDATE_STATE__UPDATE_RUNNING &&
 	    spec_awaits_completion_of(service->spec, service->blocked_by))
+		return true;
+	if (has_found_no_node(s, service, g))
 		return true;
 	return service->created_ms >= g->created_ms && has_never_started(s, service, now_ms);
 }
