@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/redeploy.h"
 #include "manager/control/releases.h"
 #include "manager/control/secret_variables.h"
 #include "manager/store/object_uses.h"
@@ -165,6 +166,7 @@ static int build_update_tx(struct control *c, struct store_tx *tx, Pb__Kind kind
 		if (ctl_put_secret_or_config(c, tx, kind, &new_spec->base, old->stack_id, &id) ==
 		    CTL_PUT_REPLACED) {
 			ctl_update_dependent_services(c, tx);
+			redeploy_order_file_updates(tx);
 			release_rename(tx, old->stack_id);
 		}
 		id_reply->id = id;

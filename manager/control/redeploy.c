@@ -504,3 +504,30 @@ void redeploy_order_updates(struct deployment *d)
 				->dependencies_met = !awaits_dependencies(d, s);
 	}
 }
+
+static bool has_renewed_dependency(const struct store_tx *tx, const Pb__ServiceSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_depends_on; i++) {
+		const Pb__Dependency *d = spec->depends_on[i];
+		const Pb__Service *s = find_existing(tx, d->service);
+
+		if (spec_updates_after(spec, d) && redeploy_gives_new_tasks(tx, s) && !s->stopped)
+			return true;
+	}
+	return false;
+}
+
+void redeploy_order_file_updates(struct store_tx *tx)
+{
+	const struct store *store = store_tx_get_store(tx);
+	struct store_iter it = {0};
+
+	for (const struct store_object *object;
+	     (object = store_next(store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, object->id);
+
+		if (redeploy_gives_new_tasks(tx, s) && has_renewed_dependency(tx, s->spec))
+			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
+				->dependencies_met = false;
+	}
+}

@@ -17,6 +17,11 @@ void redeploy_set_force_update(struct deployment *d, const Pb__Service *old,
  */
 void redeploy_order_updates(struct deployment *d);
 /**
+ * For new content of a secret or config outside a deploy: a service that gets new tasks waits for its
+ * dependencies if one of them does too.
+ */
+void redeploy_order_file_updates(struct store_tx *tx);
+/**
  * Makes a migration a job, whatever its number of retries, and refuses any other change of mode. The
  * managers do this, because only they know whether the service exists. `old` may be NULL.
  * `is_awaited` says whether another service of the stack waits for this one to complete.
