@@ -355,23 +355,6 @@ static int create_secret_or_config(struct cli *cli, const struct object_kind *k,
 	return rc;
 }
 
-static bool has_file(Pb__FileRef *const *files, size_t n, uint64_t id)
-{
-	for (size_t i = 0; i < n; i++)
-		if (files[i]->object_id == id)
-			return true;
-	return false;
-}
-
-static bool uses_file(const Pb__Service *s, const void *object_id)
-{
-	const Pb__ContainerSpec *c = s->spec->task != NULL ? s->spec->task->container : NULL;
-	uint64_t id = *(const uint64_t *)object_id;
-
-	return c != NULL &&
-	       (has_file(c->secrets, c->n_secrets, id) || has_file(c->configs, c->n_configs, id));
-}
-
 /* Sends the new spec to the managers. If the spec has no data, only the labels change. */
 static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 				   const Pb__Secret *object, struct sw_error *err)
@@ -400,10 +383,15 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 		cli_warn("%s", reply->warnings[i]);
 	printf("%s\n", sw_id_format(reply->id).text);
 	fflush(stdout);
-	/* Only new content makes a new object, and replaces tasks. */
-	if (!waits || reply->id == object->id)
+	if (!waits)
 		return 0;
-	return wait_for_affected(cli_waiting(cli), uses_file, &reply->id, err);
+	/* Only new content makes a new object, and replaces tasks. */
+	const struct file_version version = {.is_secret = is_secret,
+					     .name = s->name,
+					     .id = reply->id,
+					     .is_new = reply->id != object->id};
+
+	return wait_for_file_users(cli_waiting(cli), &version, err);
 }
 
 static void remove_labels(struct cli *cli, Pb__SecretSpec *s)

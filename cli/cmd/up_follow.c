@@ -122,6 +122,25 @@ static void report_creation(const struct up_follower *f, const struct compose_co
 		report_resource("Container", c->name, "Recreated");
 }
 
+/* After an update that starts first, the name belongs to a container that runs. */
+static bool has_started_successor(const struct up_follower *f, const struct compose_container *c)
+{
+	sw_auto(task_list) struct task_list tasks = watch_tasks_of(&f->watch.watch, c->service->id);
+
+	for (size_t i = 0; i < tasks.n; i++) {
+		const Pb__Task *t = tasks.items[i];
+
+		if (t->id == c->task->id || !task_counts_as_replica(t) || !task_has_run(t))
+			continue;
+		sw_auto(compose_container) struct compose_container other =
+			compose_container_of(c->service, t);
+
+		if (sw_streq(other.name, c->name))
+			return true;
+	}
+	return false;
+}
+
 static bool follower_on_event(struct compose_watch *w, const struct compose_container *c,
 			      const char *action)
 {
@@ -129,7 +148,7 @@ static bool follower_on_event(struct compose_watch *w, const struct compose_cont
 	const Pb__Task *t = c->task;
 
 	if (!f->all_have_started && t->state == PB__TASK_STATE__TASK_SHUTDOWN &&
-	    sw_streq(action, "die"))
+	    sw_streq(action, "die") && !has_started_successor(f, c))
 		report_resource("Container", c->name, "Stopped");
 	if (t->desired != PB__TASK_STATE__TASK_REMOVE &&
 	    (sw_streq(action, "start") || sw_streq(action, "die")))

@@ -12,6 +12,7 @@
 #include "cli/client/link.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/deploy/wait_kills.h"
+#include "cli/deploy/wait_owners.h"
 #include "cli/deploy/wait_report.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/deploy/wait_scope.h"
@@ -299,8 +300,11 @@ int wait_conclude(struct waiting *waiting, const struct wait_scope *scope, uint6
 	kills_report_wait(waiting, scope, stack_id);
 	if (scope->overtaken != NULL)
 		return sw_fail(err, SW_EPRECOND, "%s", scope->overtaken);
-	if (wait_report(waiting->out, scope, err) != 0)
+	if (wait_report(waiting->out, scope, err) != 0) {
+		if (scope->has_replaced_data)
+			owners_explain_failure(waiting, scope);
 		return routes_explain_failure(waiting, scope, stack_id, err);
+	}
 	if (routes_await(waiting, scope, stack_id, &routes, err) != 0 ||
 	    aftermath_report(waiting, scope->watch, stack_id, scope->service_id,
 			     scope->terms.command_start_ms, prints_addresses, err) != 0)

@@ -18,3 +18,18 @@ int wait_for_data_users(struct waiting *waiting, char *const *names,
 /** The same for the services whose IDs are the keys of the map. */
 int wait_for_listed(struct waiting *waiting, const struct ordered_map *ids,
 		    struct sw_error *err) SW_MUST_CHECK;
+
+/** The current content of a secret or config. */
+struct file_version {
+	bool is_secret;
+	const char *name;
+	uint64_t id;
+	bool is_new; /* this command has stored it, and not an earlier one */
+};
+
+/**
+ * Waits until the services that have the file run with this version. That includes the jobs that it
+ * makes run again. Fails if a service was rolled back to other content, even before this command.
+ */
+int wait_for_file_users(struct waiting *waiting, const struct file_version *version,
+			struct sw_error *err) SW_MUST_CHECK;

@@ -162,16 +162,31 @@ static bool wants_replicas(const struct wait_scope *scope, const Pb__Service *s)
 	return !s->removing && !has_none && !is_stopped;
 }
 
-static bool must_answer(const struct check *c, const Pb__HttpAddress *a)
+/*
+ * A deploy that changes nothing may be the retry of one that failed for its route, so it answers for
+ * all the routes in its files. Only a deploy knows its changed services, and it notes no routes then.
+ */
+static bool is_repeated_deploy(const struct waiting *waiting)
+{
+	return waiting->knows_changed_services && waiting->routes_before == NULL;
+}
+
+static bool is_asked_for(const struct check *c, const Pb__Service *s, const Pb__HttpAddress *a)
+{
+	return wait_scope_includes(c->scope, s) &&
+	       (route_is_new(c->waiting, a) || is_repeated_deploy(c->waiting));
+}
+
+/* Whether the route, which is one of `list`, must answer and does not. */
+static bool fails(const struct check *c, const Pb__HttpListReply *list, const Pb__HttpAddress *a)
 {
 	const Pb__Service *s = service_of(c, a);
 
-	if (s == NULL || !wants_replicas(c->scope, s))
+	if (*a->answers_on != 0 || s == NULL || !wants_replicas(c->scope, s))
 		return false;
 	/* A manager that does not probe routes lists none as answering. */
 	if (!has_answered(c->waiting, a))
-		return c->judges_new_routes && c->list->is_probed &&
-		       wait_scope_includes(c->scope, s) && route_is_new(c->waiting, a);
+		return c->judges_new_routes && list->is_probed && is_asked_for(c, s, a);
 	/* What is still under way, such as an import behind a health check, may well end well. */
 	return !c->has_timed_out ||
 	       (!service_is_updating(s) && wait_scope_judge(c->scope, s).n_reached > 0);
@@ -188,7 +203,7 @@ static int look(struct check *c, uint64_t stack_id, struct sw_error *err)
 	for (size_t i = 0; i < c->list->n_addresses; i++) {
 		const Pb__HttpAddress *a = c->list->addresses[i];
 
-		if (*a->answers_on == 0 && must_answer(c, a))
+		if (fails(c, c->list, a))
 			c->failures[c->n_failures++] = a;
 	}
 	return 0;
@@ -311,10 +326,11 @@ static int report_failures(const struct check *c, struct sw_error *err)
 		fprintf(f, "Nor do %zu more: see \"swarmctl http ls\"\n",
 			c->n_failures - SHOWN_MAX);
 	if (lost == NULL)
-		return sw_fail(
-			err, SW_EPRECOND,
-			"the change is made, but %s answers on no node; run: swarmctl explain %s",
-			c->failures[0]->url, c->failures[0]->service);
+		return sw_fail(err, SW_EPRECOND,
+			       "%s, but %s answers on no node; run: swarmctl explain %s",
+			       is_repeated_deploy(c->waiting) ? "there was nothing to change"
+							      : "the change is made",
+			       c->failures[0]->url, c->failures[0]->service);
 	print_way_back(c, service_of(c, lost));
 	*c->waiting->out->exit_status = EXIT_PAUSED;
 	return sw_fail(err, SW_EPRECOND, "%s answered before this change, and does not now",
@@ -345,6 +361,14 @@ static bool has_routes_to_look_at(const struct check *c)
 	return false;
 }
 
+static bool has_failure(const struct check *c, const Pb__HttpListReply *list)
+{
+	for (size_t i = 0; i < list->n_addresses; i++)
+		if (fails(c, list, list->addresses[i]))
+			return true;
+	return false;
+}
+
 int routes_await(struct waiting *waiting, const struct wait_scope *scope, uint64_t stack_id,
 		 Pb__HttpListReply **ret, struct sw_error *err)
 {
@@ -358,7 +382,8 @@ int routes_await(struct waiting *waiting, const struct wait_scope *scope, uint64
 	*ret = NULL;
 	if (!has_routes_to_look_at(&c))
 		return 0;
-	if (facts != NULL && facts->routes != NULL && !facts->routes->pending) {
+	if (facts != NULL && facts->routes != NULL && !facts->routes->pending &&
+	    !has_failure(&c, facts->routes)) {
 		*ret = msg_clone(&facts->routes->base);
 		return 0;
 	}

@@ -1,7 +1,7 @@
 /**
  * Ends a wait by looking at the site. A route must answer on some node if the command has added or
- * changed it, or if it answered before the command. A service that is stopped or has no replicas is
- * excused.
+ * changed it, if it answered before the command, or if the command is a deploy that changes nothing.
+ * A service that is stopped or has no replicas is excused.
  *
  * The managers hold a bad release back where another task can serve meanwhile. They can't where the
  * old task must stop first, as one with data must, or where only the route itself has changed.

@@ -77,7 +77,8 @@ check "is deployed, but fails the command" fails_with 5 misroute --timeout 3s
 last_said "which says how to go back" "To go back, run: swarmctl stack rollback p"
 closed="othing accepts connections on port 8000; the task listens on port 80"
 check "explain names it" within 10 output_matches "port 8000: n$closed" ctl n1 explain p_web
-check "so does an up that changes nothing" output_matches "http://web.test \(does not answer: n$closed" misroute
+check "a retry fails too" fails_with 1 misroute
+last_said "and names it" "http://web.test does not answer: n$closed"
 check "and status" within 10 output_matches "N$closed" not ctl n1 status
 check "the route is corrected" fails_with 0 release 4 "sleep 2; $serve"
 check "without a warning about the old port" output_is 0 awk '/(warning|does not answer).*connections on port 8000/ { n++ } END { print n + 0 }' said
@@ -156,6 +157,37 @@ V=3 check "one of the two fails its update" fails_with 6 ctl n1 up -d -f compose
 last_said "up says that the other is new" "^two_a keeps the new version.* run: swarmctl stack rollback two$"
 check "the advice is followed" ctl n1 stack rollback two
 check "which takes it back" output_is 2 ctl n1 exec two_a sh -c "echo \$V"
+
+echo "== a secret that a migration has"
+mkdir ../keyed && cd ../keyed || exit
+cat >compose.yml <<'YML'
+services:
+  migrate: { image: busybox, secrets: [key], command: [sh, -c, 'sleep 1; grep good /run/secrets/key || ! echo denied'] }
+  web:
+    image: busybox
+    init: true
+    command: httpd -f
+    environment: [V]
+    ports: [8090:80]
+    secrets: [key]
+    depends_on: { migrate: { condition: service_completed_successfully } }
+secrets: { key: { external: true } }
+YML
+set_key() { ctl n1 secret update --wait key - <<<"$1"; }
+check "the secret is created" ctl n1 secret create key - <<<"good 1"
+check "the project is deployed" ctl n1 up -d
+check "content that the migration rejects is rolled back" fails_with 6 set_key wrong
+last_said "with the migration's output" "^    denied"
+check "its dependent never gets it" output_is "good 1" ctl n1 exec keyed_web cat /run/secrets/key
+check "a retry fails too" fails_with 1 set_key wrong
+last_said "for the same reason" "^    denied"
+check "good content is taken" fails_with 0 set_key "good 2"
+last_said "after the migration" "^keyed_migrate .* completed"
+check "and reaches the dependent" output_is "good 2" ctl n1 exec keyed_web cat /run/secrets/key
+check "a repetition succeeds" set_key "good 2"
+V=2 check "docker-compose updates the service" fails_with 0 laptop docker-compose up -d
+last_said "and says that it has started" "keyed-web-1 Started"
+check "but not that it has stopped" output_lacks "keyed-web-1 Stopped" cat said
 
 echo "== a database that is slow to stop"
 mkdir ../slow && cd ../slow || exit
