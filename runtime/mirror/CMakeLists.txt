@@ -1,3 +1,6 @@
 sw_library(mirror DEPS base tar PACKAGES PkgConfig::ISAL PkgConfig::OPENSSL)
+if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
+	set_source_files_properties(quick_print_avx2.c PROPERTIES COMPILE_OPTIONS -mavx2)
+endif()
 sw_program(swarm-mirror main.c mirror)
 target_link_options(swarm-mirror BEFORE PRIVATE -Wl,--as-needed)

@@ -3,8 +3,10 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "runtime/mirror/survey.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 enum { READ_BYTES = 8 * MIRROR_BLOCK_BYTES };
 
@@ -20,6 +22,7 @@ uint64_t delta_close(struct delta *d)
 	frames_flush(&d->out);
 	frames_fini(&d->out);
 	free(d->buffer);
+	free(d->surveyed);
 	return d->out.n_bytes;
 }
 
@@ -121,19 +124,36 @@ static void clear_old_blocks(struct delta *d, struct indexes *x, struct delta_fi
 			put_block(d, f, old->number, NULL, 0);
 }
 
+/* If the old index has the block with this quick print, the new one gets the same entry. */
+static bool keep_block(struct indexes *x, struct index_block *old, uint64_t number,
+		       const struct quick_print *quick)
+{
+	if (!x->trusts_quick_prints || old->number != number ||
+	    !quick_print_equal(&old->quick, quick))
+		return false;
+	index_put_block(x, old);
+	*old = index_get_block(x);
+	return true;
+}
+
+/* Both prints and the delta are made from the one reading in `p`, since the file may be changing. */
 static void compare_block(struct delta *d, struct indexes *x, struct delta_file *f,
 			  struct index_block *old, uint64_t number, const uint8_t *p, size_t n)
 {
 	struct index_block block = {.number = number};
 
-	if (p[0] == 0 && memcmp(p, p + 1, n - 1) == 0)
+	if (block_is_zero(p, n))
 		return;
 	if (x == NULL) {
 		put_block(d, f, number, p, n);
 		return;
 	}
-	block.print = index_fingerprint(x, p, n);
 	clear_old_blocks(d, x, f, old, number);
+	if (x->new_has_quick_prints)
+		block.quick = quick_print_of(&x->quick_key, p, n);
+	if (x->new_has_quick_prints && keep_block(x, old, number, &block.quick))
+		return;
+	block.print = index_fingerprint(x, p, n);
 	if (old->number != number || !fingerprint_equal(&old->print, &block.print))
 		put_block(d, f, number, p, n);
 	if (old->number == number)
@@ -171,24 +191,58 @@ static uint64_t skip_holes(const struct delta_file *f, uint64_t position)
 	return ((uint64_t)data - f->offset) / MIRROR_BLOCK_BYTES * MIRROR_BLOCK_BYTES;
 }
 
+/* `n` is READ_BYTES at most. */
+static int compare_part(struct delta *d, struct indexes *x, struct delta_file *f,
+			struct index_block *old, uint64_t position, size_t n)
+{
+	int rc = read_part(d, f, position, n);
+
+	for (size_t at = 0; rc == 0 && at < n; at += MIRROR_BLOCK_BYTES)
+		compare_block(d, x, f, old, (position + at) / MIRROR_BLOCK_BYTES, d->buffer + at,
+			      MIN(n - at, MIRROR_BLOCK_BYTES));
+	return rc;
+}
+
+/* Every byte is read, as otherwise. The survey only finds the few blocks that need a second look. */
+static int compare_surveyed(struct delta *d, struct indexes *x, struct delta_file *f,
+			    struct index_block *old, uint64_t position, size_t n)
+{
+	int rc = 0;
+
+	if (d->surveyed == NULL)
+		d->surveyed = sw_new_n(struct surveyed_block, SURVEY_BLOCKS_MAX);
+	survey_take(&(struct survey){f->fd, f->offset + position, n, &x->quick_key, d->surveyed});
+	for (size_t at = 0; rc == 0 && at < n && d->out.err->code == 0; at += MIRROR_BLOCK_BYTES) {
+		const struct surveyed_block *b = &d->surveyed[at / MIRROR_BLOCK_BYTES];
+		uint64_t number = (position + at) / MIRROR_BLOCK_BYTES;
+
+		if (b->state == BLOCK_ZERO)
+			continue;
+		clear_old_blocks(d, x, f, old, number);
+		if (b->state == BLOCK_UNREAD || !keep_block(x, old, number, &b->print))
+			rc = compare_part(d, x, f, old, position + at,
+					  MIN(n - at, MIRROR_BLOCK_BYTES));
+	}
+	return rc;
+}
+
 int delta_compare_file(struct delta *d, struct indexes *x, struct delta_file *f)
 {
 	struct index_block old = {.number = INDEX_NO_BLOCK};
+	bool surveys = !f->is_new && x->trusts_quick_prints && survey_is_worthwhile(f->size);
+	size_t step = surveys ? SURVEY_BLOCKS_MAX * MIRROR_BLOCK_BYTES : READ_BYTES;
 
 	if (!f->is_new)
 		old = index_get_block(x);
 	for (uint64_t position = 0; position < f->size && d->out.err->code == 0 &&
 				    (position = skip_holes(f, position)) < f->size;
-	     position += READ_BYTES) {
-		size_t n = f->size - position < READ_BYTES ? f->size - position : READ_BYTES;
-		int rc = read_part(d, f, position, n);
+	     position += step) {
+		size_t n = MIN(f->size - position, step);
+		int rc = surveys ? compare_surveyed(d, x, f, &old, position, n)
+				 : compare_part(d, x, f, &old, position, n);
 
 		if (rc != 0)
 			return rc;
-		for (size_t at = 0; at < n; at += MIRROR_BLOCK_BYTES)
-			compare_block(d, x, f, &old, (position + at) / MIRROR_BLOCK_BYTES,
-				      d->buffer + at,
-				      n - at < MIRROR_BLOCK_BYTES ? n - at : MIRROR_BLOCK_BYTES);
 	}
 	clear_old_blocks(d, x, f, &old, INDEX_NO_BLOCK);
 	if (x != NULL)

@@ -30,6 +30,7 @@ struct delta {
 	const char *names[MIRROR_DEPTH_MAX + 1]; /* of the current directory and its parents */
 	size_t depth, n_entered;
 	uint8_t *buffer;
+	struct surveyed_block *surveyed; /* NULL until a file is surveyed */
 };
 
 void delta_open(struct delta *d, const struct mirror_scan *scan, struct sw_error *err);

@@ -1,5 +1,6 @@
 #include "runtime/mirror/frames.h"
 
+#include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -43,8 +44,11 @@ void frames_flush(struct frames *f)
 	f->checksum = head.checksum;
 	f->n_bytes += sizeof head + head.len;
 	memcpy(f->frame, &head, sizeof head);
+	uint64_t began_us = sw_mono_us();
+
 	rc = f->n_bytes > f->max_bytes ? -ENOSPC
 				       : sw_write_all(f->fd, f->frame, sizeof head + head.len);
+	f->write_us += sw_mono_us() - began_us;
 	if (rc != 0)
 		sw_fail_sys(f->err, -rc, "can't write the %s", f->noun);
 }

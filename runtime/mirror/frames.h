@@ -20,6 +20,7 @@ struct frames {
 	struct sw_error *err;
 	uint64_t max_bytes; /* a writer's limit */
 	uint64_t n_bytes, checksum;
+	uint64_t write_us;    /* spent on writing, which may mean waiting for the network */
 	size_t len, position; /* in the current frame */
 	uint8_t *frame;
 };

@@ -2,11 +2,14 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "runtime/mirror/survey.h"
 
 #include <isa-l/crc64.h>
 #include <openssl/evp.h>
 
 static const char magic[8] = {'s', 'w', 'i', 'n', 'd', 'e', 'x', '1'};
+/* Release 0.5 takes such an index for a damaged one, and asks the mirror for another. */
+static const char quick_magic[8] = {'s', 'w', 'i', 'n', 'd', 'e', 'x', '2'};
 
 /*
  * Poly1305 is several times as fast as any cryptographic hash. With one key for many blocks it
@@ -16,6 +19,7 @@ static EVP_MAC *poly1305;
 
 int mirror_init(struct sw_error *err)
 {
+	survey_init();
 	if (poly1305 == NULL)
 		poly1305 = EVP_MAC_fetch(NULL, "POLY1305", NULL);
 	return poly1305 != NULL ? 0 : sw_fail(err, SW_EUNSUPP, "OpenSSL does not offer Poly1305");
@@ -41,7 +45,7 @@ bool fingerprint_equal(const struct fingerprint *a, const struct fingerprint *b)
 
 static void put_head(struct indexes *x)
 {
-	frames_put(&x->new, magic, sizeof magic);
+	frames_put(&x->new, x->new_has_quick_prints ? quick_magic : magic, sizeof magic);
 	frames_put(&x->new, x->key, sizeof x->key);
 }
 
@@ -54,9 +58,13 @@ void indexes_open(struct indexes *x, const struct mirror_scan *scan, struct sw_e
 						 scan->max_index_bytes ?: scan->max_bytes, err),
 			      .mac = EVP_MAC_CTX_new(poly1305)};
 	frames_get(&x->old, found, sizeof found);
-	if (memcmp(found, magic, sizeof magic) != 0)
+	x->old_has_quick_prints = memcmp(found, quick_magic, sizeof magic) == 0;
+	x->new_has_quick_prints = (scan->flags & MIRROR_INDEX_ONLY) == 0;
+	x->trusts_quick_prints = x->old_has_quick_prints && (scan->flags & MIRROR_READ_ALL) == 0;
+	if (!x->old_has_quick_prints && memcmp(found, magic, sizeof magic) != 0)
 		frames_reject(&x->old, "its format is unknown");
 	frames_get(&x->old, x->key, sizeof x->key);
+	quick_key_derive(&x->quick_key, x->key);
 	put_head(x);
 }
 
@@ -112,6 +120,8 @@ struct index_block index_get_block(struct indexes *x)
 
 	if (b.number != INDEX_NO_BLOCK)
 		frames_get(&x->old, &b.print, sizeof b.print);
+	if (b.number != INDEX_NO_BLOCK && x->old_has_quick_prints)
+		frames_get(&x->old, &b.quick, sizeof b.quick);
 	if (x->old.err->code != 0)
 		b.number = INDEX_NO_BLOCK;
 	return b;
@@ -152,10 +162,12 @@ void index_put_entry(struct indexes *x, const struct index_entry *e)
 
 void index_put_block(struct indexes *x, const struct index_block *b)
 {
-	size_t n = b->number == INDEX_NO_BLOCK ? sizeof b->number : sizeof *b;
+	bool is_end = b->number == INDEX_NO_BLOCK;
+	size_t n = is_end ? sizeof b->number : offsetof(struct index_block, quick);
 
+	/* The digest is compared with the mirror's, whose index has no quick prints. */
 	add_to_digest(x, b, n);
-	frames_put(&x->new, b, n);
+	frames_put(&x->new, b, !is_end && x->new_has_quick_prints ? sizeof *b : n);
 }
 
 void index_copy_blocks(struct indexes *x)

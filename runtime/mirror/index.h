@@ -2,12 +2,13 @@
  * An index lists a tree depth first, with each directory sorted by name, so that a scan can read the
  * old index and write the new one as it walks, in constant memory. The root's name is empty. A
  * directory's entries end with INDEX_END, and a file is followed by the fingerprints of its blocks,
- * except those that hold only zeros.
+ * except those that hold only zeros. An index that stays on its node also has their quick prints.
  */
 #pragma once
 
 #include "runtime/mirror/frames.h"
 #include "runtime/mirror/mirror.h"
+#include "runtime/mirror/quick_print.h"
 
 #include <openssl/types.h>
 
@@ -35,6 +36,7 @@ struct index_entry {
 struct index_block {
 	uint64_t number; /* INDEX_NO_BLOCK ends a file's list */
 	struct fingerprint print;
+	struct quick_print quick; /* all zeros if it is not known */
 };
 
 /** An old index that is being read, and the new one that is being written. */
@@ -43,6 +45,9 @@ struct indexes {
 	EVP_MAC_CTX *mac;
 	uint8_t key[MIRROR_KEY_BYTES];
 	uint64_t digest; /* see mirror_summary */
+	bool old_has_quick_prints, new_has_quick_prints;
+	bool trusts_quick_prints; /* a block with the same one is not fingerprinted again */
+	struct quick_key quick_key;
 };
 
 void indexes_open(struct indexes *x, const struct mirror_scan *scan, struct sw_error *err);

@@ -10,6 +10,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "runtime/mirror/file_times.h"
 #include "runtime/mirror/run.h"
 #include "runtime/tar/tar.h"
 
@@ -51,6 +52,13 @@ static int run(enum mirror_command command, struct mirror_scan *scan, struct mir
 		[MIRROR_REMOVE] = mirror_remove,
 	};
 	bool writes = command == MIRROR_APPLY || command == MIRROR_REMOVE;
+	bool may_skip_files =
+		command == MIRROR_SCAN && (scan->flags & (MIRROR_HURRY | MIRROR_INDEX_ONLY)) == 0;
+
+	/* The trial writes, which the confinement forbids. */
+	if (may_skip_files && file_times_deserve_trial(MIRROR_ROOT_FD) &&
+	    file_times_pass_trial(MIRROR_ROOT_FD))
+		scan->flags |= MIRROR_TRUST_TIMES;
 	int rc = mirror_init(&reply->err)
 			 ?: tar_confine(writes ? TAR_JOB_WRITE_MIRROR : TAR_JOB_READ_MIRROR,
 					&reply->err);

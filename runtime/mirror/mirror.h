@@ -10,6 +10,7 @@
 
 #include "base/error.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -24,6 +25,7 @@ enum mirror_flag {
 	MIRROR_READ_ALL = 2,   /* skip no file */
 	MIRROR_INDEX_ONLY = 4, /* write no delta, and an index that is valid on any node */
 	MIRROR_CLONE = 8, /* clone large files if that is possible, for mirror_finish to read */
+	MIRROR_TRUST_TIMES = 16, /* the source's file system has passed a trial (file_times.h) */
 };
 
 /** The descriptors and limits of one scan. */
@@ -47,6 +49,8 @@ struct mirror_summary {
 	uint8_t has_subvolumes; /* a btrfs snapshot of the source would lack some of its files */
 	uint64_t grown_bytes, freed_bytes; /* from mirror_measure */
 	char first_missed[256];            /* a path, from mirror_set_aside */
+	/* How long another scan would take right now: for large files, which it could clone, and for the rest. */
+	uint64_t large_files_us, rest_us;
 };
 
 /** Loads what mirror_scan needs from the system. Call it before confining the process. */

@@ -5,19 +5,19 @@
  * A file is skipped only if its inode, size and ctime are as they were, and it was "settled" when it
  * was last read. See settle().
  */
+#include "base/clock.h"
 #include "base/dir.h"
 #include "base/mem.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "runtime/mirror/delta.h"
+#include "runtime/mirror/file_times.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/fs.h>
-#include <linux/magic.h>
 #include <sys/ioctl.h>
-#include <sys/vfs.h>
 #include <time.h>
 
 enum { SETTLE_S = 2, CLONE_MIN_BYTES = 1 << 20, CLONE_ALIGNMENT = 1 << 20 };
@@ -38,6 +38,7 @@ struct scan {
 	bool can_settle, can_clone;
 	dev_t device;
 	uint64_t clones_size;
+	uint64_t unrepeated_us;         /* spent on files that the next scan can skip */
 	struct ordered_map first_names; /* (device, inode) -> struct first_name */
 };
 
@@ -128,6 +129,22 @@ static bool attrs_differ(const struct visit *v)
 
 /* ---- files ---- */
 
+/* A clock that stands still while the delta is being written. */
+static uint64_t work_clock_us(const struct scan *s)
+{
+	return sw_mono_us() - s->delta.out.write_us;
+}
+
+static void note_reading_time(struct scan *s, const struct visit *v, uint64_t began_us)
+{
+	uint64_t us = work_clock_us(s) - began_us;
+
+	if (v->entry.is_settled)
+		s->unrepeated_us += us;
+	else if (v->entry.size >= CLONE_MIN_BYTES)
+		s->summary->large_files_us += us;
+}
+
 static bool clone_file(struct scan *s, struct visit *v, int fd)
 {
 	const struct file_clone_range range = {.src_fd = fd, .dest_offset = s->clones_size};
@@ -158,6 +175,8 @@ static bool read_file(struct scan *s, struct visit *v)
 		return give_up(s, v, errno);
 	if (!S_ISREG(v->st.st_mode))
 		return give_up(s, v, ENOENT);
+	uint64_t began_us = work_clock_us(s);
+
 	describe(v, INDEX_FILE);
 	settle(s, v, fd);
 	if ((rc = read_attrs(s, v, fd)) != 0)
@@ -170,6 +189,7 @@ static bool read_file(struct scan *s, struct visit *v)
 	file.has_changed = v->old == NULL || attrs_differ(v) || v->old->size != file.size;
 	if (delta_compare_file(&s->delta, &s->indexes, &file) != 0)
 		give_up(s, v, EIO);
+	note_reading_time(s, v, began_us);
 	/* Had it been written while it was read, it would have a new ctime by now. */
 	if (file.has_changed && looks_unchanged(v) && fstat(fd, &v->st) == 0) {
 		describe(v, INDEX_FILE);
@@ -402,29 +422,23 @@ static int scan_close(struct scan *s, struct sw_error *err)
 	return rc;
 }
 
-/* The rule in settle() is known to hold on these file systems. */
-static bool has_reliable_ctimes(int fd)
-{
-	struct statfs fs;
-
-	return fstatfs(fd, &fs) == 0 &&
-	       (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC ||
-		fs.f_type == BTRFS_SUPER_MAGIC);
-}
-
 int mirror_scan(const struct mirror_scan *scan, struct mirror_summary *ret, struct sw_error *err)
 {
 	struct index_entry old_root;
 	struct scan *s = scan_open(scan, ret, &old_root);
 	struct visit root = {.dir_fd = -1, .old = &old_root};
+	bool has_reliable_times =
+		(scan->flags & MIRROR_TRUST_TIMES) != 0 || file_times_are_known_good(scan->root_fd);
+	uint64_t began_us = work_clock_us(s);
 
 	ret->is_quiet = true;
 	s->can_clone = (scan->flags & MIRROR_CLONE) != 0;
-	s->can_settle = (scan->flags & (MIRROR_HURRY | MIRROR_INDEX_ONLY)) == 0 &&
-			has_reliable_ctimes(scan->root_fd);
+	s->can_settle =
+		(scan->flags & (MIRROR_HURRY | MIRROR_INDEX_ONLY)) == 0 && has_reliable_times;
 	s->device = fstat(scan->root_fd, &root.st) == 0 ? root.st.st_dev : 0;
 	if (!visit_directory(s, &root, scan->root_fd) && s->err.code == 0)
 		sw_fail(&s->err, SW_ENOTFOUND, "the directory has been removed");
+	ret->rest_us = work_clock_us(s) - began_us - s->unrepeated_us - ret->large_files_us;
 	return scan_close(s, err);
 }
 

@@ -16,6 +16,7 @@
 #include <linux/capability.h>
 #include <linux/fs.h>
 #include <linux/mount.h>
+#include <sched.h>
 #include <seccomp.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -135,9 +136,20 @@ static const int allowed_syscalls[] = {
 };
 
 static const int mirror_syscalls[] = {
-	SCMP_SYS(fsync),   SCMP_SYS(syncfs),       SCMP_SYS(fallocate),
-	SCMP_SYS(openat2), SCMP_SYS(fremovexattr), SCMP_SYS(lremovexattr),
+	SCMP_SYS(fsync),   SCMP_SYS(syncfs),          SCMP_SYS(fallocate),
+	SCMP_SYS(openat2), SCMP_SYS(fremovexattr),    SCMP_SYS(lremovexattr),
+	SCMP_SYS(rseq),    SCMP_SYS(set_robust_list), /* the C library makes these in each new thread */
 };
+
+/* A scan reads large files on several threads. They have its confinement, and it starts no process. */
+static int allow_threads(scmp_filter_ctx filter)
+{
+	const unsigned flags_argument = seccomp_arch_native() == SCMP_ARCH_S390X ? 1 : 0;
+
+	return seccomp_rule_add(
+		filter, SCMP_ACT_ALLOW, SCMP_SYS(clone), 1,
+		SCMP_CMP(flags_argument, SCMP_CMP_MASKED_EQ, CLONE_THREAD, CLONE_THREAD));
+}
 
 static int allow_mirror_syscalls(scmp_filter_ctx filter)
 {
@@ -176,6 +188,8 @@ static int install_seccomp_filter(enum tar_job job, struct sw_error *err)
 		rc = seccomp_rule_add(filter, SCMP_ACT_ALLOW, allowed_syscalls[i], 0);
 	if (rc == 0 && (job == TAR_JOB_READ_MIRROR || job == TAR_JOB_WRITE_MIRROR))
 		rc = allow_mirror_syscalls(filter);
+	if (rc == 0 && job == TAR_JOB_READ_MIRROR)
+		rc = allow_threads(filter);
 	if (rc == 0)
 		rc = seccomp_load(filter);
 	seccomp_release(filter);

@@ -10,6 +10,7 @@
 #include "base/rand.h"
 #include "base/str.h"
 #include "runtime/mirror/delta.h"
+#include "runtime/mirror/file_times.h"
 #include "runtime/mirror/run.h"
 #include "tests/lib/sanitizer.h"
 
@@ -281,6 +282,85 @@ static void only_changed_blocks_are_sent(void **state)
 	assert_in_range(summary.delta_bytes, MIRROR_BLOCK_BYTES, MIRROR_BLOCK_BYTES + 300);
 }
 
+/* Changes up to three blocks of the large file, in one of the ways that a database has. */
+static void change_large_file(struct sw_rand *r, int fd, int direct_fd, uint64_t size)
+{
+	static _Alignas(4096) char bytes[2 * MIRROR_BLOCK_BYTES];
+	off_t offset = (off_t)sw_rand_below(r, size - sizeof bytes) / 4096 * 4096;
+	char *mapped;
+
+	memset(bytes, (int)sw_rand_below(r, 3), sizeof bytes); /* often zeros, or what is there */
+	switch (sw_rand_below(r, 5)) {
+	case 0:
+		assert_int_equal(pwrite(fd, "x", 1, (off_t)sw_rand_below(r, size)), 1);
+		break;
+	case 1:
+		assert_int_equal(pwrite(direct_fd, bytes, sizeof bytes, offset), sizeof bytes);
+		break;
+	case 2:
+		mapped = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, fd, offset);
+		mapped[sw_rand_below(r, 4096)]++;
+		munmap(mapped, 4096);
+		break;
+	case 3:
+		assert_int_equal(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset,
+					   (off_t)(1 + sw_rand_below(r, 5 << 20))),
+				 0);
+		break;
+	default: /* as memory pressure does */
+		assert_int_equal(pwrite(fd, bytes, sizeof bytes, offset), sizeof bytes);
+		assert_int_equal(fdatasync(fd), 0);
+		assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
+	}
+}
+
+/* The file is large enough for several surveys. cmp is the judge. */
+static void every_kind_of_write_to_a_large_file_is_found(void **state)
+{
+	struct sw_rand r;
+	uint64_t size = (70 << 20) + 123;
+
+	(void)state;
+	sw_rand_init(&r, 7);
+	assert_int_equal(shell("head -c 9M /dev/urandom >source/db && head -c 9M /dev/urandom | "
+			       "dd of=source/db bs=1M seek=60 iflag=fullblock status=none"),
+			 0);
+	sw_autoclose int fd = open("source/db", O_RDWR);
+	sw_autoclose int direct_fd = open("source/db", O_RDWR | O_DIRECT);
+
+	for (int round = 0; round < 12; round++) {
+		size += sw_rand_below(&r, 100000) - 50000;
+		assert_int_equal(ftruncate(fd, (off_t)size), 0);
+		for (int i = 0; i < 40; i++)
+			change_large_file(&r, fd, direct_fd >= 0 ? direct_fd : fd, size);
+		scan("source", round % 2 == 0 ? MIRROR_HURRY : 0);
+		assert_int_equal(apply(MIRROR_APPLY), 0);
+		assert_int_equal(shell("cmp source/db mirror/db"), 0);
+	}
+	uint64_t digest = summary.digest;
+
+	/* The mirror's own index has the format of every release, and must give the same digest. */
+	forget_index();
+	scan("mirror", MIRROR_INDEX_ONLY);
+	assert_int_equal(summary.digest, digest);
+	assert_int_equal(pwrite(fd, "y", 1, 5), 1);
+	scan("source", 0);
+	assert_in_range(summary.delta_bytes, MIRROR_BLOCK_BYTES, MIRROR_BLOCK_BYTES + 300);
+}
+
+static void a_trial_tells_whether_times_are_reliable(void **state)
+{
+	sw_autoclose int disk_fd = open("source", O_RDONLY | O_DIRECTORY);
+
+	(void)state;
+	if (file_times_are_known_good(disk_fd))
+		assert_true(file_times_pass_trial(disk_fd));
+	assert_int_equal(mount("tmpfs", "mirror", "tmpfs", 0, NULL), 0);
+	sw_autoclose int memory_fd = open("mirror", O_RDONLY | O_DIRECTORY);
+
+	assert_false(file_times_pass_trial(memory_fd));
+}
+
 static void a_clone_holds_the_instant_of_the_scan(void **state)
 {
 	sw_autoclose int clones_fd = -1;
@@ -461,6 +541,8 @@ int main(void)
 		cmocka_unit_test(random_changes_arrive_in_spite_of_crashes),
 		cmocka_unit_test_setup(changes_that_keep_size_and_mtime_are_found, start_afresh),
 		cmocka_unit_test_setup(only_changed_blocks_are_sent, start_afresh),
+		cmocka_unit_test_setup(every_kind_of_write_to_a_large_file_is_found, start_afresh),
+		cmocka_unit_test_setup(a_trial_tells_whether_times_are_reliable, start_afresh),
 		cmocka_unit_test_setup(a_clone_holds_the_instant_of_the_scan, start_afresh),
 		cmocka_unit_test_setup(a_rename_fits_where_the_data_fits_once, start_afresh),
 		cmocka_unit_test_setup(overwriting_takes_no_room_but_filling_a_hole_does,
