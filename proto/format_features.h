@@ -63,6 +63,7 @@ enum format_feature {
 	FEATURE_PLACE_USERS = FORMAT_VERSION(0, 6),   /* a former place names its service's user */
 	FEATURE_STORED_GUARDS = FORMAT_VERSION(0, 6), /* a generation has its files and refusal */
 	FEATURE_START_CHECKS = FORMAT_VERSION(0, 6),  /* a deploy's obstacles; Task.lacked_place */
+	FEATURE_PAUSE_FORECASTS = FORMAT_VERSION(0, 6),
 	FEATURE_UNANSWERED_STOP = FORMAT_VERSION(0, 6),
 	FEATURE_LASTING_GUARDS = FORMAT_VERSION(0, 6), /* outlast `run` and partial deploys */
 	FEATURE_WRITTEN_IMAGE_LINES = FORMAT_VERSION(0, 6),

@@ -177,6 +177,8 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 5), &pb__file_ref__descriptor, "variable"},
 	{FORMAT_VERSION(0, 5), &pb__file_ref__descriptor, "skipped_variables"},
 	{FORMAT_VERSION(0, 6), &pb__task__descriptor, "lacked_place"},
+	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "is_retry"},
+	{FORMAT_VERSION(0, 6), &pb__volume_group__descriptor, "forecast_ms"},
 	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "is_extra"},
 	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "retentions"},
 	{FORMAT_VERSION(0, 6), &pb__data_change__descriptor, NULL},

@@ -156,6 +156,7 @@ int backup_part_answer(struct backup_part *part, struct worker *w, Pb__InstantSt
 			  is_frozen ? FROZEN_WAIT_MS : WORK_TIMEOUT_MS, &is_complete,
 			  err) == SW_ECANCELED)
 		return SW_ECANCELED;
+	part->has_tried_pause |= is_complete && stage == PB__INSTANT_STAGE__STAGE_CAUGHT_UP;
 	answer.stage = is_complete ? stage : PB__INSTANT_STAGE__STAGE_GIVEN_UP;
 	/* A source that has stopped waiting may have sent all that it has, and hung up. */
 	(void)!worker_send(w, &answer, &(struct sw_error){0});

@@ -25,6 +25,7 @@ struct backup_part {
 	struct job *job; /* NULL until it comes */
 	bool is_present; /* it came in time */
 	unsigned attempt;
+	bool has_tried_pause; /* its source has been told to freeze the tasks in this run */
 	/* The others may read the rest after STEP_UPDATED. */
 	bool asks_for_instant;
 	bool is_joint; /* as in UpdateEnd */

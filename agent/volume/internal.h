@@ -191,6 +191,9 @@ struct pause {
 int pause_begin(struct pause *p, struct sw_error *err) SW_MUST_CHECK;
 /** On the loop. `p` may be NULL. */
 bool pause_covers(const struct pause *p, uint64_t group_id);
+uint64_t pause_limit_ms(const Pb__VolumeGroup *g);
+/** Returns SW_ETIMEOUT, with the remedies. */
+int pause_fail_as_too_long(uint64_t limit_ms, struct sw_error *err);
 uint64_t pause_ms_left(const struct pause *p);
 /** Thaws them. Returns SW_ETIMEOUT unless they have been frozen all the time. */
 int pause_end(struct pause *p, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;

@@ -220,13 +220,13 @@ static int start_freezer(struct pause *p, struct sw_error *err)
 	return rc;
 }
 
-static int fail_too_long(const struct pause *p, struct sw_error *err)
+int pause_fail_as_too_long(uint64_t limit_ms, struct sw_error *err)
 {
 	return sw_fail(
 		err, SW_ETIMEOUT,
 		"reading the files that keep changing takes longer than x-max-pause (%g s): raise "
 		"the limit, or keep the node's volumes on btrfs or xfs",
-		(double)p->limit_ms / 1000);
+		(double)limit_ms / 1000);
 }
 
 /*
@@ -247,13 +247,17 @@ static int wait_for_commands(struct pause *p, struct sw_error *err)
 	return rc;
 }
 
+uint64_t pause_limit_ms(const Pb__VolumeGroup *g)
+{
+	return group_policy(g)->max_pause_ms ?: GROUP_DEFAULT_MAX_PAUSE_MS;
+}
+
 static uint64_t find_limit_ms(const struct pause *p)
 {
 	uint64_t least_ms = UINT64_MAX;
 
 	for (size_t i = 0; nth_group(p, i) != NULL; i++) {
-		uint64_t ms =
-			group_policy(nth_group(p, i))->max_pause_ms ?: GROUP_DEFAULT_MAX_PAUSE_MS;
+		uint64_t ms = pause_limit_ms(nth_group(p, i));
 
 		least_ms = ms < least_ms ? ms : least_ms;
 	}
@@ -313,7 +317,7 @@ int pause_end(struct pause *p, uint64_t *ret_ms, struct sw_error *err)
 	sw_close_fd(&p->status_fd);
 	if (status > 1)
 		return sw_fail(err, SW_EUNAVAIL, "the tasks were thawed early");
-	return status != 0 ? fail_too_long(p, err) : 0;
+	return status != 0 ? pause_fail_as_too_long(p->limit_ms, err) : 0;
 }
 
 void pause_fini(struct pause *p)

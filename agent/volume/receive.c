@@ -12,6 +12,7 @@
 #include "base/fs.h"
 #include "base/rand.h"
 #include "base/str.h"
+#include "proto/condition/legacy.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -419,6 +420,18 @@ static bool has_done_step(const struct receiver *r)
 	return r->is_step;
 }
 
+/* Each scheduled or manual backup may freeze the tasks once, whatever the forecast says. */
+static bool is_retry(const struct receiver *r)
+{
+	const struct job *job = r->job;
+
+	if (r->is_step)
+		return r->may_hold; /* a move needs no instant before its tasks have stopped */
+	if (job->part != NULL && job->activity == PB__VOLUME_ACTIVITY__ACTIVITY_COPYING)
+		return job->part->run->order->is_retry || job->part->has_tried_pause;
+	return backup_error_is_of_pause(job->report->error);
+}
+
 static int fetch(struct receiver *r, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = r->group;
@@ -437,6 +450,8 @@ static int fetch(struct receiver *r, struct sw_error *err)
 	request->read_all = r->read_all;
 	request->needs_instant = r->needs_instant;
 	request->takes_live_rounds = r->may_hold;
+	request->wants_forecast = true;
+	request->is_retry = is_retry(r);
 	if (r->job->part != NULL)
 		backup_part_ask_for_instant(r->job->part, request);
 	if (r->job->source_address == NULL)
@@ -452,6 +467,8 @@ static int fetch(struct receiver *r, struct sw_error *err)
 				     "the update names a volume that is not in the group");
 		else if (part->stage != PB__INSTANT_STAGE__STAGE_NONE && r->job->part != NULL)
 			rc = backup_part_answer(r->job->part, r->worker, part->stage, err);
+		else if (part->forecast_ms != 0)
+			r->job->report->forecast_ms = part->forecast_ms;
 		else if (part->wants_index)
 			rc = send_index(r, part->member, err);
 		else

@@ -56,6 +56,7 @@ struct sender {
 	bool has_indexes_in_memory;
 	struct joint_seat seat; /* its `pause` is NULL unless a project's instant is asked for */
 	struct source *sources;
+	uint64_t forecast_ms; /* of the pause */
 	Pb__UpdateEnd end;
 };
 
@@ -271,6 +272,13 @@ static int run_only_round(struct sender *s, struct worker *w, struct sw_error *e
 	return rc;
 }
 
+/* The node's own path may be on another file system than the snapshots. */
+static bool takes_snapshot(const struct source *source)
+{
+	return !source->is_own_path && !source->last.has_subvolumes &&
+	       vol_can_snapshot(source->root_fd);
+}
+
 static int prepare_capture(struct sender *s, size_t i, struct sw_error *err)
 {
 	sw_autofree char *dir =
@@ -284,9 +292,7 @@ static int prepare_capture(struct sender *s, size_t i, struct sw_error *err)
 	if (spools_in_memory && room == 0)
 		return open_temporary(memory_dir, &source->spool_fd, err)
 			       ?: open_temporary(memory_dir, &source->clones_fd, err);
-	/* The node's own path may be on another file system than the snapshots. */
-	if (!source->is_own_path && !source->last.has_subvolumes &&
-	    vol_can_snapshot(source->root_fd))
+	if (takes_snapshot(source))
 		source->snapshot = sw_asprintf("%s/%s", dir, sw_id_format(s->end.id).text);
 	return sw_mkdir_p(dir, 0700, err) ?: open_temporary(spools_in_memory ? memory_dir : dir, &source->spool_fd, err) ?: open_temporary(dir, &source->clones_fd, err);
 }
@@ -337,10 +343,46 @@ static int capture(void *arg, uint64_t deadline_ms, struct sw_error *err)
 	return rc;
 }
 
+/* Goes by the last live round, which has read what the closing round is going to read. */
+static uint64_t forecast_pause_ms(const struct sender *s)
+{
+	uint64_t us = 0;
+
+	for (size_t i = 0; i < s->group->n_members; i++) {
+		const struct source *source = &s->sources[i];
+
+		if (takes_snapshot(source))
+			continue;
+		us += source->last.rest_us;
+		/* The node's own path may be on another file system than the clones. */
+		if (source->last.large_files_us > 0 &&
+		    (source->is_own_path || !vol_can_clone(source->root_fd)))
+			us += source->last.large_files_us;
+	}
+	return us / 1000 + 1;
+}
+
+static int send_forecast(struct sender *s, struct worker *w, struct sw_error *err)
+{
+	Pb__UpdatePart news = PB__UPDATE_PART__INIT;
+
+	news.forecast_ms = s->forecast_ms = forecast_pause_ms(s);
+	return s->request->wants_forecast ? worker_send(w, &news, err) : 0;
+}
+
+/* A forecast can be wrong, so only a retry is given up without freezing anything. */
+static bool is_hopeless(const struct sender *s)
+{
+	return s->request->is_retry && s->forecast_ms > pause_limit_ms(s->group);
+}
+
 /* Sends nothing. Returns SW_ETIMEOUT if the pause would be too long. */
 static int capture_instant(struct sender *s, struct worker *w, struct sw_error *err)
 {
 	sw_auto(pause) struct pause pause = PAUSE_INIT(s->duties, w, s->group);
+
+	if (is_hopeless(s))
+		return pause_fail_as_too_long(pause_limit_ms(s->group), err);
 	int rc = prepare_captures(s, err) ?: pause_begin(&pause, err);
 
 	if (rc != 0)
@@ -433,8 +475,11 @@ static int run_rounds(struct sender *s, struct worker *w, struct sw_error *err)
 		return run_only_round(s, w, err);
 	if (s->group->state == PB__GROUP_STATE__GROUP_CLOSING)
 		return pause_wait_for_stop(&pause, err) ?: run_only_round(s, w, err);
-	rc = run_live_rounds(s, w, err);
-	if (rc == 0 && s->seat.pause != NULL) {
+	rc = run_live_rounds(s, w, err) ?: send_forecast(s, w, err);
+	/* The project's other groups are then saved without this one, and without waiting for it. */
+	if (rc == 0 && is_hopeless(s)) {
+		joint_pause_give_up(&s->seat);
+	} else if (rc == 0 && s->seat.pause != NULL) {
 		bool are_all_ready = false;
 
 		if ((rc = catch_up(s, w, &are_all_ready, err)) == 0 && are_all_ready)

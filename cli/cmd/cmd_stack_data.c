@@ -52,7 +52,11 @@ static json_t *make_row(const Pb__DataItem *item, json_t *owned_size)
 
 	for (size_t i = 0; i < item->n_users; i++)
 		sw_buf_addf(&users, "%s%s", i > 0 ? ", " : "", item->users[i]);
-	return json_pack("{ss, ss, ss, so, ss, ss, so, ss, ss, ss}", "Name", name, "Kind",
+	json_t *pause = item->expected_pause_ms != 0
+				? json_sprintf("%.2f s", (double)item->expected_pause_ms / 1000)
+				: json_string("");
+
+	return json_pack("{so, ss, ss, ss, so, ss, ss, so, ss, ss, ss}", "ExpectedPause", pause, "Name", name, "Kind",
 			 item->kind, "Node", item->node, "Size", owned_size, "UsedBy",
 			 sw_buf_str(&users), "Standby", item->standby, "LastBackup", backup, "Risk",
 			 item->is_on_one_disk ? "one disk" : "", "Leftover",
@@ -97,6 +101,30 @@ static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t 
 	return 0;
 }
 
+/* The project's volumes are frozen together, so the one that comes nearest to its limit matters. */
+static void print_expected_pause(FILE *f, const Pb__DataListReply *list)
+{
+	const Pb__DataItem *worst = NULL;
+
+	for (size_t i = 0; i < list->n_items; i++) {
+		const Pb__DataItem *item = list->items[i];
+
+		if (item->expected_pause_ms == 0 || item->leftover != NULL)
+			continue;
+		if (worst == NULL || item->expected_pause_ms * worst->max_pause_ms >
+					     worst->expected_pause_ms * item->max_pause_ms)
+			worst = item;
+	}
+	if (worst == NULL)
+		return;
+	sw_autofree char *name = member_display_name(worst->name);
+
+	fprintf(f,
+		"\nThe next copy is expected to pause the tasks of %s for %.2f s. The limit, "
+		"x-max-pause, is %g s.\n",
+		name, (double)worst->expected_pause_ms / 1000, (double)worst->max_pause_ms / 1000);
+}
+
 /* A script that reads the table gets nothing else on standard output. */
 static int print_remarks(struct cli *cli, const Pb__DataListReply *list, const json_t *rows,
 			 struct sw_error *err)
@@ -104,6 +132,7 @@ static int print_remarks(struct cli *cli, const Pb__DataListReply *list, const j
 	FILE *f = isatty(STDOUT_FILENO) ? stdout : stderr;
 
 	fflush(stdout);
+	print_expected_pause(f, list);
 	if (print_leftovers(f, list, rows, err) != 0)
 		return err->code;
 	for (size_t i = 0; i < list->n_two_sets; i++) {

@@ -8,6 +8,7 @@
 #include "manager/data/left_behind.h"
 #include "manager/volumes/leftovers.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/pauses.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/two_sets.h"
 #include "proto/container.h"
@@ -63,6 +64,8 @@ static void add_protection(const struct store *s, const Pb__VolumeGroup *g, Pb__
 		return;
 	if (group_backup_holds(g, m->name))
 		item->backup_ms = group_backup(g)->instant_ms;
+	item->expected_pause_ms = pauses_expected_ms(g);
+	item->max_pause_ms = item->expected_pause_ms != 0 ? pauses_limit_ms(g) : 0;
 	if (half != NULL && group_is_on_two_disks(g, store_node(s, g->primary_id), half))
 		msg_set_str(&item->standby, row_node_name(s, half->id));
 	else if (standby != NULL && standby->instant_ms > m->copy_ms &&

@@ -146,6 +146,17 @@ static bool is_due_by_cron(const struct store_tx *tx, const Pb__VolumeGroup *g,
 	return schedule->find_time_after(schedule->arg, since_ms) <= store_tx_now(tx);
 }
 
+/* Call this before the next run begins. */
+static bool is_retry(const struct store_tx *tx, const Pb__VolumeGroup *g,
+		     const struct backup_schedule *schedule)
+{
+	const Pb__GroupBackup *b = group_backup(g);
+
+	return store_has_feature(store_tx_get_store(tx), FEATURE_PAUSE_FORECASTS) &&
+	       *b->error != 0 &&
+	       schedule->find_time_after(schedule->arg, b->started_ms) > store_tx_now(tx);
+}
+
 /* Tells the agent what it needs to remove old backups afterward. */
 static void set_retention_terms(const struct store_tx *tx, Pb__VolumeGroup *g, bool is_extra)
 {
@@ -160,9 +171,11 @@ static void begin_alone(struct store_tx *tx, Pb__VolumeGroup *g,
 			const struct backup_schedule *schedule)
 {
 	bool is_extra = !is_due_by_cron(tx, g, schedule);
+	bool repeats = is_retry(tx, g, schedule);
 
 	g->backup->next_ms = schedule->find_time_after(schedule->arg, store_tx_now(tx));
 	volumes_start_backup(tx, g, g->policy->backup->target, /* is_scheduled */ true);
+	g->backup->is_retry = repeats;
 	set_retention_terms(tx, g, is_extra);
 }
 
@@ -226,7 +239,7 @@ bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g,
 	if (find_running(&parts) != NULL)
 		return false;
 	int64_t next_ms = schedule->find_time_after(schedule->arg, store_tx_now(tx));
-	bool is_extra = false;
+	bool is_extra = false, repeats = is_retry(tx, g, schedule);
 
 	for (size_t i = 0; i < parts.n; i++) {
 		Pb__VolumeGroup *part = row_set_find(&run.groups, parts.items[i]->id);
@@ -236,6 +249,7 @@ bool project_backup_begin_scheduled(struct store_tx *tx, Pb__VolumeGroup *g,
 		if (part->state == PB__GROUP_STATE__GROUP_STEADY)
 			row_need_backup(part)->next_ms = next_ms;
 		add_part(&run, part);
+		row_need_backup(part)->is_retry = repeats;
 	}
 	join_parts(&run);
 	share_retention_terms(&run, is_extra);

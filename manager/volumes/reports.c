@@ -223,6 +223,17 @@ static void record_mirror(Pb__VolumeGroup *g, Pb__GroupMirror *m, const Pb__Volu
 		}
 }
 
+/* Each mirror repeats its last forecast, so only the one that is updated most often counts. */
+static void record_forecast(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
+{
+	enum { FORECAST_MAX_MS = 24 * 3600 * 1000 };
+	const Pb__GroupMirror *standby = group_find_standby(g);
+	uint64_t speaker_id = standby != NULL ? standby->node_id : group_backup(g)->node_id;
+
+	if (r->node_id == speaker_id && r->forecast_ms != 0 && r->forecast_ms < FORECAST_MAX_MS)
+		g->forecast_ms = r->forecast_ms;
+}
+
 static void record_step(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 {
 	Pb__GroupOperation *op = g->operation;
@@ -276,6 +287,8 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 		if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 			record_step(g, r);
 		record_set_aside(tx, g, r);
+		if (format_has(format, FEATURE_PAUSE_FORECASTS))
+			record_forecast(g, r);
 		if ((m = group_find_mirror(g, r->node_id)) != NULL)
 			record_mirror(g, m, r, store_tx_now(tx));
 	}

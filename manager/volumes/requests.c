@@ -546,7 +546,7 @@ void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *t
 		keep_result(g);
 	b->run = row_new_token(tx, b->run ^ g->id);
 	b->is_scheduled = is_scheduled;
-	b->is_extra = false;
+	b->is_extra = b->is_retry = false;
 	b->is_running = true;
 	drop_retentions(b);
 	msg_set_str(&b->target, target_name);

@@ -8,6 +8,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/newer_backups.h"
 #include "manager/volumes/left_out.h"
+#include "manager/volumes/pauses.h"
 #include "manager/volumes/sync_status.h"
 #include "proto/condition/sentences.h"
 #include "proto/condition/task.h"
@@ -188,6 +189,15 @@ static void check_backup(const struct alert_search *a, const Pb__VolumeGroup *g)
 					    .since_ms = b->instant_ms});
 }
 
+static void check_pause(const struct alert_search *a, const Pb__VolumeGroup *g)
+{
+	sw_autofree char *danger = pauses_describe_danger(g);
+
+	if (danger != NULL)
+		alert(a, g->members[0]->name, NULL,
+		      (struct volume_alert){PROBLEM_LONG_PAUSE, .detail = danger});
+}
+
 /* A deploy refuses a second x-backup, but an earlier release or another stack may have brought one. */
 static void check_coverage(const struct alert_search *a, const Pb__VolumeGroup *g)
 {
@@ -325,6 +335,7 @@ static void check_group(const struct alert_search *a, const Pb__VolumeGroup *g)
 		sync_list_alerts(a->store, a->sched, g, a->now_ms, a->fn, a->arg);
 	check_standby(a, g);
 	check_backup(a, g);
+	check_pause(a, g);
 	check_coverage(a, g);
 }
 

@@ -283,6 +283,15 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .next_step = "swarmctl stack backup {PROJECT}",
 		 .cause = "The volumes of the project could not be captured together.",
 		 .remedy = "Remove the cause that the entry names, and back up again."},
+	[PROBLEM_LONG_PAUSE] =
+		{"long-pause", ABOUT_VOLUME, SEVERITY(NOTICE), KEY_BY_PHRASE,
+		 .title = "{VOLUME} needs a long pause for each backup or standby update",
+		 .next_step = "",
+		 .cause = "Reading the files that keep changing takes over half of x-max-pause. "
+			  "Once it takes longer than that limit, no copy can be made.",
+		 .remedy = "Raise x-max-pause, or move the node's data to xfs or btrfs, where the "
+			   "pause does not grow with a file's size.",
+		 .is_remark = true},
 
 	/* Volumes with a synchronous standby. */
 	[PROBLEM_SYNC_ONE_DISK] =

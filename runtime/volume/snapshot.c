@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <linux/btrfs.h>
 #include <linux/btrfs_tree.h>
+#include <linux/fs.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
@@ -59,4 +60,12 @@ int vol_snapshot(int fd, const char *path, struct sw_error *err)
 void vol_remove_snapshot(const char *path)
 {
 	(void)request(BTRFS_IOC_SNAP_DESTROY, path, 0);
+}
+
+bool vol_can_clone(int dir_fd)
+{
+	sw_autoclose int from = openat(dir_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+	sw_autoclose int to = openat(dir_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+
+	return from >= 0 && to >= 0 && ioctl(to, FICLONE, from) == 0;
 }

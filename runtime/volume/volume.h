@@ -89,6 +89,8 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err) SW_M
 /** Creates the directory for a volume's data in an existing one. On btrfs, it is a subvolume. */
 int vol_make_data_dir(const char *path, struct sw_error *err) SW_MUST_CHECK;
 bool vol_can_snapshot(int fd);
+/** Whether files in the directory can share their blocks, as on btrfs, and on xfs with reflinks. */
+bool vol_can_clone(int dir_fd);
 /** `path` must be on the same file system as the directory `fd`. */
 int vol_snapshot(int fd, const char *path, struct sw_error *err) SW_MUST_CHECK;
 void vol_remove_snapshot(const char *path);
