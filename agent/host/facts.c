@@ -13,6 +13,7 @@
 #include "overlay/kernel/rtnetlink.h"
 #include "overlay/kernel/wireguard.h"
 #include "overlay/net.h"
+#include "runtime/volume/volume.h"
 #include "proto/http_route.h"
 
 #include <arpa/inet.h>
@@ -316,6 +317,9 @@ static void check_disk_and_container(const struct host_query *query, struct host
 
 	facts->state_dir = query->state_dir;
 	facts->free_bytes = sw_disk_space_in(query->state_dir, &fs) ? fs.free_bytes : 0;
+	sw_autoclose int dir_fd = open(query->state_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	facts->can_clone = vol_can_clone(dir_fd);
 	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0) {
 		(void)sw_fail_sys(&err, errno, "can't create a mount namespace");
 		facts->container_error = sw_strdup(err.msg);

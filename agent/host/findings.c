@@ -348,6 +348,18 @@ static void check_file_system(const struct host_facts *facts, const struct check
 		     facts->state_dir, (double)facts->free_bytes / GIB, MIN_FREE_DISK_GIB);
 }
 
+/* Neither is a fault: most servers have ext4, and most databases are small. */
+static void describe_pauses(const struct host_facts *facts, const struct checklist_item *item,
+			    Pb__HostCheckReply *reply)
+{
+	add_finding(reply, item, PB__HOST_VERDICT__HOST_OK, "%s",
+		    facts->can_clone
+			    ? "this file system clones files, so a backup's pause does not grow "
+			      "with their size"
+			    : "a backup pauses tasks while it reads each file that keeps changing; "
+			      "for a database of many gigabytes, use xfs or btrfs");
+}
+
 static void check_container(const struct host_facts *facts, const struct checklist_item *item,
 			    Pb__HostCheckReply *reply)
 {
@@ -380,6 +392,7 @@ static const struct checklist_item checklist[] = {
 	{"managers", check_manager_access},
 	{"pools", check_pools},
 	{"disk", check_file_system},
+	{"backups", describe_pauses},
 	{"container", check_container},
 	{"programs", check_programs},
 };

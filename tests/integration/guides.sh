@@ -1,7 +1,8 @@
 #!/bin/bash
 # Test: functional, 340 s
-# Runs README and docs/guides from a laptop, over ssh, starting with empty servers. scoped.sh runs ci.md, and
-# guides_docker.sh runs from-docker.md. It needs rclone, like lost_cluster.sh, and what guides/images.sh lists.
+# Runs README and docs/guides from a laptop, over ssh, starting with empty servers. scoped.sh runs ci.md,
+# guides_docker.sh from-docker.md, and long_pauses.sh large-database.md.
+# It needs rclone, like lost_cluster.sh, and what guides/images.sh lists.
 # shellcheck disable=SC2317 # the pages call these functions
 set -uo pipefail
 LAB=${LAB:-guides}
@@ -172,7 +173,7 @@ on_mention() { # PAGE COMMAND: brings about what the sentence supposes, and afte
 	esac
 }
 
-followed_pages=(ci.md from-docker.md) # by the tests that the header names
+followed_pages=(ci.md from-docker.md large-database.md) # by the tests that the header names
 list_other_pages() { (cd "$repo_dir/docs/guides" && printf '%s\n' *.md | grep -vxFf <(printf '%s\n' "${followed_pages[@]}")); }
 run_pages() { # FOLDER PAGE...
 	local page
