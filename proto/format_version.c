@@ -182,6 +182,8 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "is_extra"},
 	{FORMAT_VERSION(0, 6), &pb__group_backup__descriptor, "retentions"},
 	{FORMAT_VERSION(0, 6), &pb__data_change__descriptor, NULL},
+	{FORMAT_VERSION(0, 6), &pb__volume_policy__descriptor, "standby_project"},
+	{FORMAT_VERSION(0, 6), &pb__group_mirror__descriptor, "joint_id"},
 	{FORMAT_VERSION(0, 6), &pb__task__descriptor, "killed_ms"},
 	{FORMAT_VERSION(0, 6), &pb__task__descriptor, "killed_after_ms"},
 	{FORMAT_VERSION(0, 6), &pb__event__descriptor, "service_id"},

@@ -529,6 +529,7 @@ void ctl_on_data_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 ctl_build_tx_fn ctl_tx_for_volume_backup;
 ctl_build_tx_fn ctl_tx_for_volume_restore;
 ctl_build_tx_fn ctl_tx_for_stack_backup;
+ctl_build_tx_fn ctl_tx_for_stack_promote;
 ctl_build_tx_fn ctl_tx_for_stack_restore;
 ctl_build_tx_fn ctl_tx_for_backup_target_set;
 ctl_build_tx_fn ctl_tx_for_backup_target_remove;

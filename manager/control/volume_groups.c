@@ -66,6 +66,13 @@ int ctl_tx_for_stack_backup(struct control *c, struct store_tx *tx, const Protob
 			       err);
 }
 
+int ctl_tx_for_stack_promote(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
+{
+	(void)c, (void)tx, (void)m, (void)reply;
+	return sw_fail(err, SW_EPRECOND, "promote each volume: swarmctl volume promote");
+}
+
 /*
  * A deploy records which volumes are a project's, but a copy may never be deployed. Without these
  * records, `down -v` would leave the original's data in its volumes, and `stack data` would not list it.

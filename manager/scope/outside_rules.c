@@ -446,7 +446,7 @@ static const struct outside_rule rules[] = {
 	 .root = "ingress", .examined = "driver driver_opts", examine_network},
 	{&pb__ipam_config__descriptor, "gateway ip_range", .given = "subnet"},
 	{&pb__volume_spec__descriptor, "name labels", .examined = "driver driver_opts", examine_volume},
-	{&pb__volume_policy__descriptor, "backup project",
+	{&pb__volume_policy__descriptor, "backup project standby_project",
 	 .examined = "source standby_every_ms max_pause_ms sync_size is_default", examine_policy},
 	{&pb__backup_policy__descriptor, "instant_per_node",
 	 .examined = "target cron timezone keep_last keep_hourly keep_daily keep_weekly keep_monthly "
