@@ -147,5 +147,6 @@ void convert_default_backup(struct converter *c)
 	if (!p->backup->instant_per_node && !sw_streq(instant, "project"))
 		converter_report_error(c, yaml_get(backup, "instant"), &path, "instant",
 				       "expected project or node");
+	p->max_pause_ms = convert_period(c, backup, "max_pause", 0, &path);
 	msg_add(&c->spec->volume_policies, &c->spec->n_volume_policies, p);
 }

@@ -155,7 +155,8 @@ SECTION(project_backup, "x-swarm-backup",
 	{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},
 	{"keep", TYPE_OBJECT, SUBSECTION(backup_keep),
 	 NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly")},
-	{"instant", TYPE_TEXT, NOTE("project (the default), or node for an instant on each node")});
+	{"instant", TYPE_TEXT, NOTE("project (the default), or node for an instant on each node")},
+	{"max_pause", TYPE_DURATION, NOTE("the x-max-pause of all data that has none")});
 
 SECTION(standby, "x-standby",
 	{"every", TYPE_DURATION, NOTE("the time between copies (default 1m); not with sync")},

@@ -132,9 +132,10 @@ static int check_policy(const struct control *c, const struct sw_strmap *sources
 static int check_default_policy(const struct control *c, const Pb__VolumePolicy *p,
 				struct sw_error *err)
 {
-	if (p->backup == NULL || *p->source != 0 ||
-	    (p->standby_every_ms | p->sync_size | p->max_pause_ms) != 0)
+	if (p->backup == NULL || *p->source != 0 || (p->standby_every_ms | p->sync_size) != 0)
 		return sw_fail(err, SW_EINVAL, "expected a backup, and nothing else");
+	if (p->max_pause_ms > PAUSE_MAX_MS)
+		return sw_fail(err, SW_EINVAL, "max_pause: expected at most 10m");
 	return check_backup_policy(c, p->backup, err);
 }
 

@@ -43,12 +43,14 @@ static const Pb__VolumePolicy *find_policy(const Pb__Stack *stack, const char *s
 	return NULL;
 }
 
-static const Pb__BackupPolicy *find_default_backup(const Pb__Stack *stack)
+static const Pb__VolumePolicy no_policy = PB__VOLUME_POLICY__INIT;
+
+static const Pb__VolumePolicy *find_defaults(const Pb__Stack *stack)
 {
 	for (size_t i = 0; i < stack->n_volume_policies; i++)
 		if (stack->volume_policies[i]->is_default)
-			return stack->volume_policies[i]->backup;
-	return NULL;
+			return stack->volume_policies[i];
+	return &no_policy;
 }
 
 static bool has_different_backups(const Pb__Stack *stack)
@@ -68,7 +70,7 @@ static bool has_different_backups(const Pb__Stack *stack)
 struct survey {
 	struct outside *outside;
 	const Pb__Stack *stack;
-	const Pb__BackupPolicy *default_backup;
+	const Pb__VolumePolicy *defaults;
 	bool has_different_backups;
 };
 
@@ -79,7 +81,7 @@ char *protection_phrase(const char *name)
 	return sw_asprintf(DATA_PHRASE "%s", shown);
 }
 
-/* `policy` and `backup` may be NULL. */
+/* `backup` may be NULL. */
 static void add_use(struct outside *o, const Pb__Service *s, const Pb__Mount *m,
 		    const Pb__VolumePolicy *policy, const Pb__BackupPolicy *backup)
 {
@@ -93,8 +95,6 @@ static void add_use(struct outside *o, const Pb__Service *s, const Pb__Mount *m,
 		limits_add(use, "backups to %s", backup->target);
 		protection_add_schedule(use, backup);
 	}
-	if (policy == NULL)
-		return;
 	if (policy->sync_size != 0)
 		limits_add(use, "a synchronous standby");
 	if (policy->sync_size != 0 || policy->standby_every_ms != 0)
@@ -138,6 +138,19 @@ static bool can_hold_data(const Pb__Mount *m)
 	       (m->project != NULL && !m->project->is_file);
 }
 
+/* Completes the mount's own keys with the project's. The result borrows from both. */
+static Pb__VolumePolicy find_effective_policy(const struct survey *survey, const Pb__Mount *m)
+{
+	const Pb__VolumePolicy *defaults = m->cache ? &no_policy : survey->defaults;
+	Pb__VolumePolicy p = *(find_policy(survey->stack, m->source) ?: &no_policy);
+
+	p.backup = p.backup ?: defaults->backup;
+	p.max_pause_ms = p.max_pause_ms ?: defaults->max_pause_ms;
+	if (p.sync_size == 0 && p.standby_every_ms == 0)
+		p.standby_every_ms = defaults->standby_every_ms;
+	return p;
+}
+
 static void add_data_of_service(const struct survey *survey, const Pb__Service *s)
 {
 	if (s == NULL || s->one_off || s->removing)
@@ -150,16 +163,14 @@ static void add_data_of_service(const struct survey *survey, const Pb__Service *
 		shared = find_shared_backups(survey, s, &n_shared);
 	for (size_t i = 0; i < c->n_mounts; i++) {
 		const Pb__Mount *m = c->mounts[i];
-		const Pb__VolumePolicy *policy = find_policy(survey->stack, m->source);
-		const Pb__BackupPolicy *backup = policy != NULL ? policy->backup : NULL;
 
 		if (!can_hold_data(m))
 			continue;
-		if (backup == NULL && !m->cache)
-			backup = survey->default_backup;
-		add_use(survey->outside, s, m, policy, backup);
-		for (size_t k = 0; backup != NULL && k < n_shared; k++)
-			add_use(survey->outside, s, m, policy, shared[k]);
+		const Pb__VolumePolicy policy = find_effective_policy(survey, m);
+
+		add_use(survey->outside, s, m, &policy, policy.backup);
+		for (size_t k = 0; policy.backup != NULL && k < n_shared; k++)
+			add_use(survey->outside, s, m, &policy, shared[k]);
 	}
 }
 
@@ -171,7 +182,7 @@ void protection_add_data(struct outside *o)
 
 	if (stack == NULL || stack->removing)
 		return;
-	const struct survey survey = {o, stack, find_default_backup(stack),
+	const struct survey survey = {o, stack, find_defaults(stack),
 				      has_different_backups(stack)};
 
 	o->service = NULL;

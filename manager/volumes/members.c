@@ -152,6 +152,19 @@ static void add_policy(Pb__VolumePolicy *sum, const Pb__VolumePolicy *p)
 	sum->max_pause_ms = shorter_period(sum->max_pause_ms, p->max_pause_ms);
 }
 
+/* A project's keys give a group only what the keys of its members have left open. */
+static void add_defaults(const struct store_tx *tx, Pb__VolumePolicy *sum, const Pb__Stack *stack)
+{
+	const Pb__VolumePolicy *p = members_default_policy(stack);
+
+	if (sum->backup == NULL && p->backup != NULL) {
+		sum->backup = msg_clone_of(Pb__BackupPolicy, p->backup);
+		if (store_has_feature(store_tx_get_store(tx), FEATURE_PROJECT_BACKUPS))
+			msg_set_str(&sum->project, stack->name);
+	}
+	sum->max_pause_ms = sum->max_pause_ms ?: p->max_pause_ms;
+}
+
 static void gather_ties(const struct store_tx *tx, const struct ties *ties, struct gathering *x)
 {
 	for (size_t i = 0; i < ties->n; i++) {
@@ -219,14 +232,11 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 		}
 		x->policy->sync_size += sync_size; /* the members share one disk */
 	}
-	for (size_t i = 0; i < x->n_copies && x->policy->backup == NULL; i++) {
+	for (size_t i = 0; i < x->n_copies; i++) {
 		const Pb__Stack *stack = find_stack_with_default(tx, x->copies[i]);
 
-		if (stack == NULL)
-			continue;
-		add_policy(x->policy, members_default_policy(stack));
-		if (store_has_feature(store_tx_get_store(tx), FEATURE_PROJECT_BACKUPS))
-			msg_set_str(&x->policy->project, stack->name);
+		if (stack != NULL)
+			add_defaults(tx, x->policy, stack);
 	}
 	if (x->policy->sync_size != 0)
 		x->policy->standby_every_ms = 0;
