@@ -244,6 +244,22 @@ static void keep_recent_extras(struct judge *j, const struct candidate *series, 
 	}
 }
 
+/*
+ * Backups whose command has failed count like any other, or a command that always fails would keep them
+ * all. So they can displace the complete ones, of which the last must stay.
+ */
+static void keep_last_complete(struct judge *j, const struct candidate *series, size_t n)
+{
+	for (const struct candidate *c = series; c < series + n; c++) {
+		const Pb__BackupSnapshot *s = j->history->entries[c->index].snapshot;
+
+		if (snapshot_find_failed_command(s, c->is_project ? NULL : c->name) == NULL) {
+			j->stays[c->index] = true;
+			return;
+		}
+	}
+}
+
 static const char *project_of(const struct judge *j, const struct candidate *c)
 {
 	return j->history->entries[c->index].snapshot->project;
@@ -263,6 +279,7 @@ static void judge_series(struct judge *j, const struct candidate *series, size_t
 		return;
 	}
 	keep_recent_extras(j, series, n);
+	keep_last_complete(j, series, n);
 	for (size_t i = 0; i < j->terms->n_retentions; i++) {
 		const Pb__Retention *r = j->terms->retentions[i];
 

@@ -1,5 +1,6 @@
 #include "proto/backup_snapshot.h"
 
+#include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/project_mount.h"
@@ -42,6 +43,31 @@ bool snapshot_is_complete_project(const Pb__BackupSnapshot *s)
 		if (*s->point->absent[i]->target == 0)
 			return false;
 	return s->point != NULL;
+}
+
+const char *snapshot_find_failed_command(const Pb__BackupSnapshot *s, const char *member)
+{
+	for (size_t i = 0; i < s->n_items; i++) {
+		const Pb__BackupItem *item = s->items[i];
+
+		if (*item->command_failure != 0 && (member == NULL || sw_streq(item->name, member)))
+			return item->command_failure;
+	}
+	return NULL;
+}
+
+char *snapshot_list_failed_commands(const Pb__BackupSnapshot *s)
+{
+	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(1 << 16);
+
+	for (size_t i = 0; i < s->n_items; i++) {
+		const char *failure = s->items[i]->command_failure;
+
+		/* All members of a group have the same one. */
+		if (*failure != 0 && strstr(sw_buf_str(&list), failure) == NULL)
+			sw_buf_addf(&list, "%s%s", list.len > 0 ? "; " : "", failure);
+	}
+	return sw_strdup(sw_buf_str(&list));
 }
 
 static bool is_named_after(const char *member, const char *project)

@@ -15,6 +15,13 @@ const char *snapshot_kind(const Pb__BackupSnapshot *s);
 /** Whether it is a project's backup in which no data has failed. */
 bool snapshot_is_complete_project(const Pb__BackupSnapshot *s);
 /**
+ * Returns why an x-swarm-before-backup has failed for the member, or for any if `member` is NULL.
+ * Returns NULL if none has. Such a snapshot has all the files, but may lack what was in memory.
+ */
+const char *snapshot_find_failed_command(const Pb__BackupSnapshot *s, const char *member);
+/** Returns all such sentences as one line, or "". The caller frees the result. */
+char *snapshot_list_failed_commands(const Pb__BackupSnapshot *s);
+/**
  * Whether the snapshot has data of the project, which uses the data in `members` now. If it uses
  * none, and the snapshot names no project, the names of the snapshot's members decide.
  */

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/backup_command.h"
 #include "proto/backup_history.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
@@ -10,7 +11,7 @@
 
 /* A later release may add fields at the end. */
 enum { ITEM_KEY, ITEM_SERIES, ITEM_SERVICE, ITEM_SLOT, ITEM_PATH, ITEM_NODE, ITEM_TARGET, N_ITEM };
-enum { ITEM_IMAGE = N_ITEM, ITEM_CONTINUED }; /* since release 0.6 */
+enum { ITEM_IMAGE = N_ITEM, ITEM_CONTINUED, ITEM_FAILURE }; /* since release 0.6 */
 enum { POINT_RELEASE, POINT_GENERATION, POINT_COMMIT, N_POINT };
 
 /* ---- writing ---- */
@@ -27,10 +28,14 @@ static char *format_item(const char *word, const Pb__BackupItem *item)
 	sw_autofree char *service = key_encode(item->service), *path = key_encode(item->path);
 	sw_autofree char *node = key_encode(item->node), *target = key_encode(item->target);
 	sw_autofree char *image = key_encode(item->image);
+	sw_autofree char *failure = key_encode(item->command_failure);
+	const char *continued = item->is_continued ? "continued" : "";
+	sw_autofree char *rest =
+		*failure != 0 ? sw_asprintf(":%s:%s", continued, failure)
+			      : sw_asprintf("%s%s", *continued != 0 ? ":" : "", continued);
 
 	return sw_asprintf("%s=%s:%" PRIu64 ":%s:%u:%s:%s:%s:%s%s", word, key, item->series,
-			   service, item->slot, path, node, target, image,
-			   item->is_continued ? ":continued" : "");
+			   service, item->slot, path, node, target, image, rest);
 }
 
 static void add_point(char ***tags, const Pb__ProjectPoint *point)
@@ -107,6 +112,11 @@ static Pb__BackupItem *parse_item(const char *text)
 		set_decoded(&item->image, fields[ITEM_IMAGE]);
 	if (sw_strv_len(fields) > ITEM_CONTINUED)
 		item->is_continued = sw_streq(fields[ITEM_CONTINUED], "continued");
+	if (sw_strv_len(fields) > ITEM_FAILURE) {
+		sw_autofree char *failure = key_decode(fields[ITEM_FAILURE]);
+
+		item->command_failure = backup_command_clean_failure(failure);
+	}
 	return item;
 }
 

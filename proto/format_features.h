@@ -64,7 +64,7 @@ enum format_feature {
 	FEATURE_STORED_GUARDS = FORMAT_VERSION(0, 6), /* a generation has its files and refusal */
 	FEATURE_START_CHECKS = FORMAT_VERSION(0, 6),  /* a deploy's obstacles; Task.lacked_place */
 	FEATURE_PAUSE_FORECASTS = FORMAT_VERSION(0, 6),
-	FEATURE_BACKUP_COMMANDS = FORMAT_VERSION(0, 6), /* x-swarm-before-backup */
+	FEATURE_BACKUP_COMMANDS = FORMAT_VERSION(0, 6),  /* x-swarm-before-backup */
 	FEATURE_PROJECT_STANDBYS = FORMAT_VERSION(0, 6), /* and a project's max_pause */
 	FEATURE_UNANSWERED_STOP = FORMAT_VERSION(0, 6),
 	FEATURE_LASTING_GUARDS = FORMAT_VERSION(0, 6), /* outlast `run` and partial deploys */

@@ -444,6 +444,21 @@ static void add_companions(const struct chooser *c)
 	}
 }
 
+/* It is never chosen by itself, because it may be months older than the files in the chosen one. */
+static const Pb__BackupSnapshot *find_last_complete(const struct chooser *c,
+						    const struct restore_row *row)
+{
+	for (size_t i = index_of(c->list, row->chosen); i-- > 0;) {
+		const Pb__BackupSnapshot *s = c->list->snapshots[i];
+		const char *member = find_member(c->table, row, s, BY_NAME_OR_PLACE);
+
+		if (member != NULL && is_of_same_history(c, s) &&
+		    snapshot_find_failed_command(s, member) == NULL)
+			return s;
+	}
+	return NULL;
+}
+
 static void compare_with_other_backups(const struct chooser *c, struct restore_row *row)
 {
 	const Pb__BackupSnapshot *allowed = find_newest(c, row, c->until_ms, BY_NAME_OR_PLACE);
@@ -453,6 +468,8 @@ static void compare_with_other_backups(const struct chooser *c, struct restore_r
 		row->newest = row->chosen; /* it has another name there, and no place */
 	if (c->wish.snapshot == NULL && is_made_after(c, allowed, row->chosen ?: c->table->main))
 		row->passed_over = allowed;
+	if (row->action == ROW_RESTORED && *row->saved.command_failure != 0)
+		row->last_complete = find_last_complete(c, row);
 	if (row->action == ROW_RESTORED)
 		row->empty_start = backup_find_empty_start(c->list, index_of(c->list, row->chosen),
 							   &row->saved, c->wish.takes_any_origin);

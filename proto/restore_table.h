@@ -27,6 +27,8 @@ struct restore_row {
 	Pb__BackupItem saved; /* as `chosen` describes it */
 	/* A backup that is newer than the chosen one, and that the wish would have allowed; or NULL. */
 	const Pb__BackupSnapshot *passed_over;
+	/* If `saved` has a `command_failure`: the last earlier backup of that data without one; or NULL. */
+	const Pb__BackupSnapshot *last_complete;
 	/* Set if the project's backup names it as absent. Its `target` is that of its own backups. */
 	const Pb__BackupItem *absent;
 	struct empty_start empty_start;

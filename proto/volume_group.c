@@ -63,6 +63,8 @@ bool group_find_backup_result(const Pb__VolumeGroup *g, uint64_t run, Pb__Backup
 	ret->snapshot = b->snapshot;
 	ret->instant_ms = b->instant_ms;
 	ret->joint = b->joint;
+	ret->failed_commands = b->failed_commands;
+	ret->n_failed_commands = b->n_failed_commands;
 	return b->run == run && !b->is_running;
 }
 

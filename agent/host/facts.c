@@ -13,8 +13,8 @@
 #include "overlay/kernel/rtnetlink.h"
 #include "overlay/kernel/wireguard.h"
 #include "overlay/net.h"
-#include "runtime/volume/volume.h"
 #include "proto/http_route.h"
+#include "runtime/volume/volume.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

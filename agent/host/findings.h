@@ -57,7 +57,7 @@ struct host_facts {
 	bool tried_container;
 	char *container_error; /* why the trial container failed */
 	const char *state_dir;
-	bool can_clone; /* files in the state directory can share their blocks */
+	bool can_clone;              /* files in the state directory can share their blocks */
 	uint64_t free_bytes;         /* free space in the state directory */
 	char **pools;                /* address pools, if a cluster is being created */
 	bool must_choose_pool;       /* a cluster is being created, and `pools` is empty */

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/outside.h"
 #include "base/str.h"
+#include "proto/backup_command.h"
 #include "proto/backup_retention.h"
 #include "proto/backup_rules.h"
 #include "proto/backup_snapshot.h"
@@ -18,6 +19,7 @@
 #include <unistd.h>
 
 enum { FIRST_STALL_MS = 15000, STALLS_MAX = 6 };
+_Static_assert(STALLS_MAX + 1 <= RUN_ATTEMPTS_MAX, "the instant may be repeated once");
 enum { GATHER_MAX_MS = 5 * 60 * 1000 }; /* a group may be busy with its standby, or a move */
 enum { UPDATING_MAX = 8 };              /* at once, if they are too many for one instant */
 
@@ -158,7 +160,9 @@ static void update_mirror(struct backup_part *part, struct worker *w)
 	job->n_bytes = 0;
 	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_COPYING;
 	if (rc == 0) {
+		part->is_for_snapshot = true;
 		rc = receive_update(job, w, RESTIC_CONTACT_MS, &err);
+		part->is_for_snapshot = false;
 		part->run->n_updating--;
 	}
 	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_NONE;
@@ -221,6 +225,8 @@ static void add_members(Pb__BackupSnapshot *s, const struct backup_part *part)
 	for (size_t i = 0; i < g->n_members; i++) {
 		msg_add_str(&s->members, &s->n_members, g->members[i]->name);
 		msg_add(&s->items, &s->n_items, describe_member(g, g->members[i]));
+		msg_set_str(&s->items[s->n_items - 1]->command_failure,
+			    part->command_failure ?: "");
 	}
 }
 
@@ -375,6 +381,17 @@ static char **make_arguments(const struct leader *l, int64_t rank)
 	return args;
 }
 
+static void report_failed_commands(const struct backup_run *run)
+{
+	Pb__GroupBackup *outcome = run->outcome;
+
+	for (size_t i = 0; i < run->n_parts; i++)
+		if (is_saved(&run->parts[i]) && run->parts[i].command_failure != NULL)
+			backup_command_add_failure(&outcome->failed_commands,
+						   &outcome->n_failed_commands, run->group_ids[i],
+						   run->parts[i].command_failure);
+}
+
 static int save_snapshot(struct leader *l, struct sw_error *err)
 {
 	struct job *job = l->part->job;
@@ -400,6 +417,7 @@ static int save_snapshot(struct leader *l, struct sw_error *err)
 		msg_set_str(&outcome->snapshot, short_id);
 	}
 	outcome->instant_ms = l->snapshot->time_ms;
+	report_failed_commands(l->part->run);
 	backup_history_add(&l->history, msg_clone(&l->snapshot->base), rank);
 	return 0;
 }

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "base/rand.h"
+#include "proto/backup_command.h"
 
 _Static_assert(RUN_SEATED + RUN_ATTEMPTS_MAX * N_STEPS < STAGE_LAST, "each stage needs a bit");
 
@@ -32,6 +33,8 @@ static void backup_run_free(struct backup_run *run)
 	msg_free(&run->order->base);
 	msg_free(&run->outcome->base);
 	free(run->group_ids);
+	for (size_t i = 0; i < run->n_parts; i++)
+		free(run->parts[i].command_failure);
 	free(run->parts);
 	free(run);
 }
@@ -128,6 +131,7 @@ void backup_part_ask_for_instant(const struct backup_part *part, Pb__UpdatePart 
 {
 	const struct backup_run *run = part->run;
 
+	request->runs_commands = part->is_for_snapshot;
 	if (!part->asks_for_instant)
 		return;
 	/* The senders of an earlier attempt may still be there, and must not be taken for these. */
@@ -139,18 +143,33 @@ void backup_part_ask_for_instant(const struct backup_part *part, Pb__UpdatePart 
 			request->run_group_ids[request->n_run_group_ids++] = run->group_ids[i];
 }
 
+/* Returns N_STEPS if no source may name the stage. */
+static enum run_step step_of(Pb__InstantStage stage)
+{
+	switch (stage) {
+	case PB__INSTANT_STAGE__STAGE_COPIED:
+		return STEP_COPIED;
+	case PB__INSTANT_STAGE__STAGE_PREPARED:
+		return STEP_PREPARED;
+	case PB__INSTANT_STAGE__STAGE_CAUGHT_UP:
+		return STEP_CAUGHT_UP;
+	case PB__INSTANT_STAGE__STAGE_FROZEN:
+		return STEP_FROZEN;
+	default:
+		return N_STEPS;
+	}
+}
+
 int backup_part_answer(struct backup_part *part, struct worker *w, Pb__InstantStage stage,
 		       struct sw_error *err)
 {
 	enum { FROZEN_WAIT_MS = 10 * 60 * 1000 }; /* the longest x-max-pause */
 	Pb__UpdatePart answer = PB__UPDATE_PART__INIT;
 	bool is_frozen = stage == PB__INSTANT_STAGE__STAGE_FROZEN, is_complete = false;
+	enum run_step step = step_of(stage);
 
-	if (!part->asks_for_instant || stage < PB__INSTANT_STAGE__STAGE_COPIED ||
-	    stage > PB__INSTANT_STAGE__STAGE_FROZEN)
+	if (!part->asks_for_instant || step == N_STEPS)
 		return sw_fail(err, SW_ECORRUPT, "the update names a stage that it does not have");
-	enum run_step step = STEP_COPIED + (stage - PB__INSTANT_STAGE__STAGE_COPIED);
-
 	backup_part_reach(part, step);
 	if (meeting_await(&part->run->meeting, w, backup_run_stage(part, step),
 			  is_frozen ? FROZEN_WAIT_MS : WORK_TIMEOUT_MS, &is_complete,
@@ -167,6 +186,12 @@ void backup_part_note_end(struct backup_part *part, const Pb__UpdateEnd *end)
 {
 	part->is_joint = part->asks_for_instant && end->is_joint;
 	part->pause_ms = end->pause_ms > part->pause_ms ? end->pause_ms : part->pause_ms;
+	if (!part->is_for_snapshot)
+		return;
+	free(part->command_failure);
+	part->command_failure = *end->command_failure != 0
+					? backup_command_clean_failure(end->command_failure)
+					: NULL;
 }
 
 void backup_part_end_attempt(struct backup_part *part, int rc, const struct sw_error *err)

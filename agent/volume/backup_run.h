@@ -10,7 +10,8 @@
 /** After RUN_SEATED, the parts go through these stages once for each attempt (backup_run_stage). */
 enum run_step {
 	STEP_CONTACTED, /* the leading part has reached the target */
-	STEP_COPIED,    /* this and the next two are the sources' InstantStage */
+	STEP_COPIED,    /* this and the next three are the sources' InstantStage */
+	STEP_PREPARED,
 	STEP_CAUGHT_UP,
 	STEP_FROZEN,
 	STEP_LEFT_INSTANT,
@@ -18,7 +19,7 @@ enum run_step {
 	STEP_SAVED,   /* the leading part has run restic, or decided on another attempt */
 	N_STEPS,
 };
-enum { RUN_SEATED = 1, RUN_ATTEMPTS_MAX = 8 };
+enum { RUN_SEATED = 1, RUN_ATTEMPTS_MAX = 7 };
 
 struct backup_part {
 	struct backup_run *run;
@@ -26,10 +27,12 @@ struct backup_part {
 	bool is_present; /* it came in time */
 	unsigned attempt;
 	bool has_tried_pause; /* its source has been told to freeze the tasks in this run */
+	bool is_for_snapshot; /* the update that is under way is not merely the standby's */
 	/* The others may read the rest after STEP_UPDATED. */
 	bool asks_for_instant;
 	bool is_joint; /* as in UpdateEnd */
 	uint64_t pause_ms;
+	char *command_failure;   /* as in UpdateEnd, or NULL */
 	struct sw_error setback; /* why its source left the instant */
 	struct sw_error failure; /* why the mirror is not up to date */
 };

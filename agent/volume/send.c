@@ -4,6 +4,7 @@
  * closing round follows while the tasks are frozen. It writes to a local file, so that a frozen task
  * never waits for the network, except in a project's backup (joint_pause.h). The last update of a move is a single round, after the tasks' end.
  */
+#include "agent/volume/before_backup.h"
 #include "agent/volume/internal.h"
 #include "agent/volume/joint_pause.h"
 #include "agent/volume/own_path.h"
@@ -57,6 +58,8 @@ struct sender {
 	struct joint_seat seat; /* its `pause` is NULL unless a project's instant is asked for */
 	struct source *sources;
 	uint64_t forecast_ms; /* of the pause */
+	bool is_prepared;     /* x-swarm-before-backup has had its turn */
+	struct before_backup commands;
 	Pb__UpdateEnd end;
 };
 
@@ -376,6 +379,26 @@ static bool is_hopeless(const struct sender *s)
 	return s->request->is_retry && s->forecast_ms > pause_limit_ms(s->group);
 }
 
+/* What the commands write, such as a dump, is copied beside the tasks, and not during the pause. */
+static int prepare_for_backup(struct sender *s, struct worker *w, struct sw_error *err)
+{
+	bool will_fail = is_hopeless(s) && s->end.instant_ms == 0;
+
+	/* Only a manager makes backups. A standby's node must not get to run anything. */
+	if (!s->request->runs_commands || !s->is_peer_manager || s->is_prepared || will_fail)
+		return 0;
+	s->is_prepared = true;
+	int rc = before_backup_run(s->duties, w, s->group, &s->commands, err);
+
+	if (s->commands.failure != NULL)
+		s->end.command_failure = s->commands.failure;
+	if (rc != 0 || !s->commands.has_run)
+		return rc;
+	s->end.instant_ms = 0;
+	s->request->read_all = false; /* that has been done */
+	return run_live_rounds(s, w, err) ?: send_forecast(s, w, err);
+}
+
 /* Sends nothing. Returns SW_ETIMEOUT if the pause would be too long. */
 static int capture_instant(struct sender *s, struct worker *w, struct sw_error *err)
 {
@@ -439,6 +462,14 @@ static int catch_up(struct sender *s, struct worker *w, bool *ret_all, struct sw
 	uint64_t began_ms = sw_mono_ms();
 	int rc = await_others(w, PB__INSTANT_STAGE__STAGE_COPIED, ret_all, err);
 
+	/* The commands wait for the slowest copy, or their results could be hours old at the freeze. */
+	if (rc == 0 && *ret_all && s->request->runs_commands) {
+		bool is_complete; /* a source of release 0.5 skips this stage, and the next one tells */
+
+		rc = prepare_for_backup(s, w, err)
+			     ?: await_others(w, PB__INSTANT_STAGE__STAGE_PREPARED, &is_complete,
+					     err);
+	}
 	if (rc != 0)
 		return rc;
 	if (sw_mono_ms() - began_ms > CATCH_UP_AFTER_MS) {
@@ -486,6 +517,7 @@ static int run_rounds(struct sender *s, struct worker *w, struct sw_error *err)
 			return run_joint_round(s, w, err);
 		joint_pause_give_up(&s->seat);
 	}
+	rc = rc ?: prepare_for_backup(s, w, err);
 	return rc == 0 && s->end.instant_ms == 0 && s->request->needs_instant
 		       ? run_closing_round(s, w, err)
 		       : rc;
@@ -653,6 +685,7 @@ static void sender_on_end(void *arg, const struct sw_error *err)
 	joint_pause_leave(&s->seat);
 	msg_free((ProtobufCMessage *)s->request);
 	msg_free((ProtobufCMessage *)s->group);
+	free(s->commands.failure);
 	free(s);
 }
 

@@ -202,6 +202,7 @@ static void raise_doubts_of_row(const struct restoring *r, const struct restore_
 
 	(void)warn_if_any(r, restore_report_outdated(row));
 	d->concern_a_person |= warn_if_any(r, restore_report_passed_over(row));
+	d->concern_a_person |= warn_if_any(r, restore_report_incomplete(r->table, row));
 	d->concern_an_image |= warn_if_any(r, restore_report_other_image(row));
 	if (!is_left_to_leader)
 		(void)warn_if_any(r, restore_report_no_backup(row));

@@ -28,8 +28,11 @@ static json_t *describe_choice(const struct restore_row *row)
 	if (row->action != ROW_RESTORED)
 		return json_string("starts empty");
 	bool is_newest = row->newest != NULL && sw_streq(row->chosen->id, row->newest->id);
+	sw_autojson json_t *choice =
+		is_newest ? json_string("the same") : describe_backup(row->chosen);
 
-	return is_newest ? json_string("the same") : describe_backup(row->chosen);
+	return json_sprintf("%s%s", json_string_value(choice) ?: "",
+			    *row->saved.command_failure != 0 ? " (incomplete)" : "");
 }
 
 /* Backups from before release 0.6 do not record the image. */
@@ -107,6 +110,27 @@ char *restore_report_outdated(const struct restore_row *row)
 	return sw_asprintf(
 		"%s comes from the older snapshot %.8s, because no backup of it was found in %s",
 		name, row->chosen->id, row->absent->target);
+}
+
+char *restore_report_incomplete(const struct restore_table *t, const struct restore_row *row)
+{
+	const char *failure = row->saved.command_failure;
+	const Pb__BackupSnapshot *complete = row->last_complete;
+
+	if (row->action != ROW_RESTORED || *failure == 0)
+		return NULL;
+	for (const struct restore_row *other = t->rows; other < row; other++)
+		if (other->action == ROW_RESTORED &&
+		    sw_streq(other->saved.command_failure, failure))
+			return NULL;
+	sw_autofree char *name = restore_row_display_name(row);
+	sw_autofree char *way_out =
+		complete == NULL
+			? sw_strdup("No earlier backup of it is complete")
+			: sw_asprintf("For the last complete one, of %s, add \"--snapshot %.8s\"",
+				      utc_text(complete->time_ms).text, complete->id);
+
+	return sw_asprintf("the backup of %s is incomplete (%s). %s", name, failure, way_out);
 }
 
 char *restore_report_no_backup(const struct restore_row *row)

@@ -13,6 +13,8 @@ char *restore_report_passed_over(const struct restore_row *row);
 char *restore_report_other_image(const struct restore_row *row);
 char *restore_report_outdated(const struct restore_row *row);
 char *restore_report_no_backup(const struct restore_row *row);
+/** A failed command concerns a whole group, so only the first of its rows gets a sentence. */
+char *restore_report_incomplete(const struct restore_table *t, const struct restore_row *row);
 
 /** Names the node's own folders that a restore which has ended did not change. */
 void restore_report_own_paths(const struct reporter *out, const Pb__VolumeStatusReply *status);

@@ -197,6 +197,9 @@ void return_add_gaps_of_table(struct return_gaps *gaps, const char *project,
 			gaps, restore_report_outdated(row),
 			sw_strdup("If that target can be brought back, restore the volume from "
 				  "it with \"swarmctl volume restore\"."));
+		add_gap_of_row(gaps, restore_report_incomplete(table, row),
+			       sw_asprintf("To list its backups, run: swarmctl stack backups %s",
+					   project));
 		if (row->passed_over != NULL)
 			add_gap_of_row(
 				gaps, restore_report_passed_over(row),

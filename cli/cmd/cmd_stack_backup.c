@@ -21,6 +21,7 @@ struct backing_up {
 	struct progress_line line;
 	struct sw_buf saved; /* names, with commas between them */
 	bool has_failed;
+	bool is_incomplete; /* a command has failed */
 };
 
 static void backing_up_fini(struct backing_up *b)
@@ -143,6 +144,11 @@ static void note_outcome(struct backing_up *b, const Pb__VolumeGroup *g,
 		return;
 	}
 	sw_buf_addf(&b->saved, "%s%s", b->saved.len > 0 ? ", " : "", name);
+	for (size_t i = 0; i < outcome->n_failed_commands; i++) {
+		cli_warn("the backup of %s is incomplete: %s", name,
+			 outcome->failed_commands[i]->error);
+		b->is_incomplete = true;
+	}
 	if (outcome->joint != NULL && *outcome->joint->why_apart != 0)
 		cli_warn("the volumes were not backed up at one instant: %s",
 			 outcome->joint->why_apart);
@@ -212,6 +218,9 @@ int cmd_stack_backup(struct cli *cli, struct sw_error *err)
 	if (rc == 0 && b.has_failed)
 		return sw_fail(err, SW_EPRECOND, "not all of the data of %s was backed up",
 			       b.stack);
+	if (rc == 0 && b.is_incomplete)
+		return sw_fail(err, SW_EPRECOND, "the backup of %s was made, but is incomplete",
+			       b.stack);
 	return rc;
 }
 
@@ -251,8 +260,9 @@ static json_t *describe_coverage(const Pb__BackupSnapshot *s, const char *stack)
 	for (size_t i = 0; i < s->point->n_unsaved; i++)
 		if (s->point->unsaved[i]->state == PB__MOUNT_STATE__MOUNT_LEFT_OUT)
 			add_name(&lacking, s->point->unsaved[i]);
-	return json_sprintf("%s%s, %s", lacking.len > 0 ? "all but " : "all data",
-			    sw_buf_str(&lacking),
+	const char *all = snapshot_find_failed_command(s, NULL) != NULL ? "all files" : "all data";
+
+	return json_sprintf("%s%s, %s", lacking.len > 0 ? "all but " : all, sw_buf_str(&lacking),
 			    s->point->is_apart ? "not of one instant" : "of one instant");
 }
 
@@ -275,6 +285,10 @@ static json_t *describe_content(const Pb__StackBackupsReply *list, size_t index,
 	sw_buf_add_str(&text, json_string_value(coverage) ?: "");
 	for (size_t i = 0; i < sw_strv_len(emptied); i++)
 		sw_buf_addf(&text, "%s%s", i == 0 ? "; started empty: " : ", ", emptied[i]);
+	sw_autofree char *failures = snapshot_list_failed_commands(list->snapshots[index]);
+
+	if (*failures != 0)
+		sw_buf_addf(&text, "; incomplete: %s", failures);
 	return json_string(sw_buf_str(&text));
 }
 

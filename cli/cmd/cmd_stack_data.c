@@ -47,7 +47,8 @@ static json_t *make_row(const Pb__DataItem *item, json_t *owned_size)
 	sw_auto(sw_buf) struct sw_buf users = SW_BUF_INIT(1 << 20);
 	json_t *backup =
 		item->backup_ms != 0
-			? json_sprintf("%s ago", age_text(sw_wall_ms() - item->backup_ms).text)
+			? json_sprintf("%s ago%s", age_text(sw_wall_ms() - item->backup_ms).text,
+				       item->backup_is_incomplete ? ", incomplete" : "")
 			: json_string("never");
 
 	for (size_t i = 0; i < item->n_users; i++)
@@ -56,10 +57,10 @@ static json_t *make_row(const Pb__DataItem *item, json_t *owned_size)
 				? json_sprintf("%.2f s", (double)item->expected_pause_ms / 1000)
 				: json_string("");
 
-	return json_pack("{so, ss, ss, ss, so, ss, ss, so, ss, ss, ss}", "ExpectedPause", pause, "Name", name, "Kind",
-			 item->kind, "Node", item->node, "Size", owned_size, "UsedBy",
-			 sw_buf_str(&users), "Standby", item->standby, "LastBackup", backup, "Risk",
-			 item->is_on_one_disk ? "one disk" : "", "Leftover",
+	return json_pack("{so, ss, ss, ss, so, ss, ss, so, ss, ss, ss}", "ExpectedPause", pause,
+			 "Name", name, "Kind", item->kind, "Node", item->node, "Size", owned_size,
+			 "UsedBy", sw_buf_str(&users), "Standby", item->standby, "LastBackup",
+			 backup, "Risk", item->is_on_one_disk ? "one disk" : "", "Leftover",
 			 item->leftover != NULL ? item->leftover->reason : "", "RemoveCommand",
 			 item->leftover != NULL ? item->leftover->remove_command : "");
 }

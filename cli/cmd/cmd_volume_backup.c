@@ -256,6 +256,9 @@ int cmd_volume_backup(struct cli *cli, struct sw_error *err)
 				b->snapshot, b->target, s->damage);
 		printf("Snapshot %s in %s holds %s as of %s.\n", b->snapshot, b->target, name,
 		       volume_format_time(b->instant_ms, time));
+		if (b->n_failed_commands > 0)
+			return sw_fail(err, SW_EPRECOND, "the backup is incomplete: %s",
+				       b->failed_commands[0]->error);
 		break;
 	}
 	return rc;
@@ -294,26 +297,29 @@ int cmd_volume_backups(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__VolumeBackupsReply *r = NULL;
 	sw_autojson json_t *rows = json_array();
 	int rc = fetch_backups(cli, &r, err);
+	bool has_incomplete = false;
 
 	for (size_t i = 0; rc == 0 && i < r->n_snapshots; i++) {
 		const Pb__BackupSnapshot *s = r->snapshots[i];
 		sw_autofree char *volumes = join_members(s->members, s->n_members),
 				 *id = sw_strndup(s->id, 8), *origin = describe_origin(r, s);
+		const char *failure = snapshot_find_failed_command(s, r->member);
 		char time[32];
 
-		json_array_append_new(rows, json_pack("{ss, ss, ss, ss, ss, ss}", "ID", id, "Time",
-						      volume_format_time(s->time_ms, time),
+		has_incomplete |= failure != NULL;
+		json_array_append_new(rows, json_pack("{ss, ss, ss, ss, ss, ss, ss}", "ID", id,
+						      "Time", volume_format_time(s->time_ms, time),
 						      "Target", r->target, "Kind", snapshot_kind(s),
-						      "Origin", origin, "Volumes", volumes));
+						      "Origin", origin, "Volumes", volumes,
+						      "Incomplete", failure ?: ""));
 	}
 	if (rc == 0 && r->n_snapshots == 0)
 		names_suggest(cli);
-	return rc
-		       ?: cli_print_rows(cli, rows,
-					 "table "
-					 "{{.ID}}\t{{.Time}}\t{{.Target}}\t{{.Kind}}\t{{.Origin}}"
-					 "\t{{.Volumes}}",
-					 NULL, err);
+	sw_autofree char *format = sw_asprintf(
+		"table {{.ID}}\t{{.Time}}\t{{.Target}}\t{{.Kind}}\t{{.Origin}}\t{{.Volumes}}%s",
+		has_incomplete ? "\t{{.Incomplete}}" : "");
+
+	return rc ?: cli_print_rows(cli, rows, format, NULL, err);
 }
 
 /* ---- restore ---- */
@@ -371,20 +377,24 @@ static int make_table(const struct cli *cli, const Pb__VolumeBackupsReply *r,
 }
 
 /* Returns true if a person should be asked. A script gets the chosen backup all the same. */
-static bool warn_about_row(const struct cli *cli, const struct restore_row *row)
+static bool warn_about_row(const struct cli *cli, const struct restore_table *t,
+			   const struct restore_row *row)
 {
 	sw_autofree char *name = restore_row_display_name(row);
 	sw_autofree char *other_image = restore_report_other_image(row);
+	sw_autofree char *incomplete = restore_report_incomplete(t, row);
 	const Pb__BackupSnapshot *earlier = row->empty_start.before;
 	bool has_two_sets = earlier != NULL && cli_option_value(cli, "snapshot") == NULL;
 
 	if (other_image != NULL)
 		cli_warn("%s", other_image);
+	if (incomplete != NULL)
+		cli_warn("%s", incomplete);
 	if (has_two_sets)
 		cli_warn("%s has started empty since snapshot %.8s, of %s. For its earlier data, "
 			 "add \"--snapshot %.8s\"",
 			 name, earlier->id, utc_text(earlier->time_ms).text, earlier->id);
-	return other_image != NULL || has_two_sets;
+	return other_image != NULL || incomplete != NULL || has_two_sets;
 }
 
 static bool is_restored(const struct restore_table *t, const char *member)
@@ -446,7 +456,7 @@ static int review_table(struct cli *cli, const Pb__VolumeBackupsReply *r, struct
 
 	restore_report_print(cli_reporter(cli), &t, 1);
 	for (size_t i = 0; i < t->n_rows; i++)
-		concerns_a_person |= warn_about_row(cli, &t->rows[i]);
+		concerns_a_person |= warn_about_row(cli, t, &t->rows[i]);
 	if (replaces_nothing)
 		return 0;
 	if (warn_about_scope(r, t))

@@ -35,7 +35,8 @@ typedef struct yaml_node *schema_normalizer(struct schema_checker *c, struct yam
 schema_normalizer normalize_health_test, normalize_env_file, normalize_http, normalize_extra_hosts,
 	normalize_name_list, normalize_ports, normalize_volumes, normalize_file_refs,
 	normalize_depends_on, normalize_ulimits, normalize_devices, normalize_external,
-	normalize_risks, normalize_build, normalize_include, normalize_extends;
+	normalize_risks, normalize_before_backup, normalize_build, normalize_include,
+	normalize_extends;
 
 /** Returns the usual spelling of the value `n`, or `n` itself. */
 struct yaml_node *normalize_spelling(struct schema_checker *c, const struct schema_section *section,

@@ -108,6 +108,9 @@ void convert_check_secret_env(struct converter *c, const char *key, const Pb__Se
 /** Converts `post_start` and `pre_stop`. */
 void convert_hooks(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		   const struct compose_path *path);
+/** Converts `x-swarm-before-backup`. */
+void convert_backup_command(struct converter *c, Pb__ServiceSpec *out,
+			    const struct yaml_node *service, const struct compose_path *path);
 /** Adds a job for each `pre_start` hook. Call it just before the services are sorted. */
 void convert_pre_start_hooks(struct converter *c);
 /** Converts the keys for backups and standbys in `owner`, for the mounts of `source`. */

@@ -383,6 +383,7 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 		report_unsupported_service_settings(c, service, &path);
 	convert_depends_on(c, out, service_key, service, &path);
 	convert_hooks(c, out->task->container, service, &path);
+	convert_backup_command(c, out, service, &path);
 	if (c->loader->options->compose_rules)
 		apply_compose_rules(c->loader, out);
 	if (yaml_get(service, "attach") != NULL && !convert_bool(service, "attach"))

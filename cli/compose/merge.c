@@ -153,6 +153,7 @@ static const struct merge_policy merge_policies[] = {
 	{ALL_FILES, "services.*.entrypoint", MERGE_REPLACE},
 	/* Concatenating two test commands would be meaningless. */
 	{ALL_FILES, "services.*.healthcheck.test", MERGE_REPLACE},
+	{ALL_FILES, "services.*.x-swarm-before-backup.command", MERGE_REPLACE},
 	/* A file for production must not also serve the names for development. */
 	{ALL_FILES, "services.*.x-http", MERGE_REPLACE},
 	{ALL_FILES, "services.*.x-secret-env", MERGE_KEEP_LAST_ITEM, secret_env_identity},

@@ -367,6 +367,19 @@ struct yaml_node *normalize_health_test(struct schema_checker *c, struct yaml_no
 	return n;
 }
 
+/* A string or a list stands for the command alone. */
+struct yaml_node *normalize_before_backup(struct schema_checker *c, struct yaml_node *n,
+					  const struct compose_path *path)
+{
+	(void)path;
+	if (!is_non_null_scalar(n) && n->kind != YAML_SEQ)
+		return n;
+	struct yaml_node *map = new_long_form_map(c, n);
+
+	yaml_set(c->pool, map, "command", n);
+	return map;
+}
+
 static char *without_brackets(const char *address)
 {
 	size_t len = strlen(address);

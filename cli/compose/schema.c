@@ -114,6 +114,12 @@ SECTION(healthcheck, "healthcheck", {"test", TYPE_ANY, NORMALIZE(normalize_healt
 	{"interval", TYPE_DURATION}, {"timeout", TYPE_DURATION}, {"retries", TYPE_INT},
 	{"start_period", TYPE_DURATION}, {"start_interval", TYPE_DURATION}, {"disable", TYPE_BOOL});
 
+SECTION(before_backup, "x-swarm-before-backup",
+	{"command", TYPE_ANY, REQUIRED, NORMALIZE(normalize_health_test),
+	 NOTE("a string or a list, as for a health check's test")},
+	{"timeout", TYPE_DURATION,
+	 NOTE("the command is killed after this time; 5m by default, 1h at most")});
+
 SECTION(logging, "logging", {"driver", TYPE_TEXT}, {"options", TYPE_KEY_VALUES, NULLABLE});
 
 SECTION(service_network, "networks of a service", {"aliases", TYPE_TEXT_LIST},
@@ -252,6 +258,9 @@ SECTION(service, "services", {"image", TYPE_TEXT}, {"entrypoint", TYPE_COMMAND, 
 	 NOTE("same as deploy.schedule, but other tools ignore it")},
 	{"x-http", TYPE_OBJECT_LIST, SUBSECTION(http), NORMALIZE(normalize_http),
 	 NOTE("extension: serves the service over HTTPS, by host name")},
+	{"x-swarm-before-backup", TYPE_OBJECT, SUBSECTION(before_backup),
+	 NORMALIZE(normalize_before_backup),
+	 NOTE("extension: a command that runs in the container just before a backup's freeze")},
 	{"x-rebalance", TYPE_TEXT, NOTE("same as deploy.rebalance")}, {"hostname", TYPE_TEXT},
 	{"domainname", TYPE_TEXT}, {"user", TYPE_TEXT}, {"working_dir", TYPE_TEXT},
 	{"group_add", TYPE_TEXT_LIST},

@@ -6,6 +6,7 @@
 #include "manager/control/compose_checks.h"
 #include "manager/control/compose_labels.h"
 #include "manager/control/database_ports.h"
+#include "manager/control/memory_data.h"
 #include "manager/control/orphan_ports.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/stack_checks.h"
@@ -156,6 +157,16 @@ static void continue_service(struct deployment *d, const Pb__Service *old, Pb__S
 		ctl_renew_anonymous_volumes(d->store, old, spec);
 }
 
+static void warn_about_idle_command(struct deployment *d, const Pb__ServiceSpec *spec)
+{
+	const Pb__Service *old = (const Pb__Service *)store_find_by_name(
+		d->store, PB__KIND__KIND_SERVICE, spec->name);
+	char *text = memory_data_describe_idle_command(spec, old != NULL ? old->spec : NULL);
+
+	if (text != NULL)
+		msg_add(&d->reply->warnings, &d->reply->n_warnings, text);
+}
+
 /* `is_awaited` says whether another service waits for this one to complete. */
 static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool is_awaited,
 			 struct sw_error *err)
@@ -186,6 +197,7 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool
 	ctl_normalize_ports(d->store, copy);
 	ctl_warn_about_own_ports(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
 	database_ports_add_warnings(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
+	warn_about_idle_command(d, copy);
 	rc = ctl_resolve_names(d->tx, copy, err);
 	if (rc != 0) {
 		msg_free(&copy->base);

@@ -9,6 +9,7 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "manager/store/constraint.h"
+#include "proto/backup_command.h"
 #include "proto/container.h"
 #include "proto/container_options.h"
 #include "proto/expand.h"
@@ -358,7 +359,8 @@ int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec, stru
 	    (rc = check_unique_targets(spec->name, "config", spec->task->container->configs,
 				       spec->task->container->n_configs, err)) != 0)
 		return rc;
-	if (secret_env_check_refs(spec->task->container, err) != 0)
+	if (secret_env_check_refs(spec->task->container, err) != 0 ||
+	    backup_command_check(spec->before_backup, err) != 0)
 		return sw_wrap(err, "service %s", spec->name);
 	if (task_check_options(spec->task, err) != 0) {
 		sw_wrap(err, "service %s", spec->name);

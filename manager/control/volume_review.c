@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "manager/control/internal.h"
+#include "manager/control/memory_data.h"
 #include "manager/data/companion_pool.h"
 #include "manager/volumes/left_out.h"
 #include "proto/sync_state.h"
@@ -250,6 +251,18 @@ static void note_new_sync(const Pb__Stack *old, const Pb__VolumePolicy *p,
 					      : ", because it grows"));
 }
 
+/* A service that was backed up as it is has had the warning. */
+static void warn_about_memory(struct view *before, const Pb__Service *s, Pb__StackApplyReply *reply)
+{
+	const Pb__Service *former = store_tx_get(before->tx, PB__KIND__KIND_SERVICE, s->id);
+	bool was_backed_up = former != NULL && before->stack != NULL &&
+			     find_cover(before, former).backup != NULL;
+	char *text = memory_data_describe_unsaved(s, was_backed_up ? former->spec : NULL);
+
+	if (text != NULL)
+		add_warning(reply, text);
+}
+
 static int review_service(struct view *before, struct view *after, const Pb__Service *s,
 			  Pb__StackApplyReply *reply, struct sw_error *err)
 {
@@ -265,6 +278,8 @@ static int review_service(struct view *before, struct view *after, const Pb__Ser
 			       first, second);
 	}
 	warn_about_left_out(after, s, &c, reply);
+	if (c.backup != NULL)
+		warn_about_memory(before, s, reply);
 	if (before->stack != NULL && before->stack->n_volume_policies > 0)
 		warn_about_endings(before, s, &c, reply);
 	return 0;

@@ -9,6 +9,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/dispatch/backup_commands.h"
 #include "manager/scope/exposed_dirs.h"
 #include "manager/store/reasons.h"
 #include "proto/compose_container.h"
@@ -455,6 +456,9 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 		return;
 	case PB__KIND__KIND_SERVICE:
 		resend_if_relabeled(a, (const Pb__Service *)c->old, (const Pb__Service *)c->new);
+		if (backup_commands_differ((const Pb__Service *)c->old,
+					   (const Pb__Service *)c->new))
+			resend_service_tasks(a, c->id);
 		views_on_service_changed(a, (const Pb__Service *)c->old,
 					 (const Pb__Service *)c->new);
 		return;
@@ -660,6 +664,7 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 		add_route_ports(store_http_site(store, service->id), assignment);
 		add_awaited_ports(store, service, t, assignment);
 		add_known_data(store, service, t, assignment);
+		backup_commands_add_to_assignment(store, service, t, assignment);
 		scope_add_to_assignment(store, service->stack_id, assignment);
 		for (size_t i = 0; i < service->spec->n_depends_on; i++)
 			msg_add_str(&assignment->depends_on, &assignment->n_depends_on,

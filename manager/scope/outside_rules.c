@@ -409,7 +409,7 @@ static void examine_backup(struct outside *o, const void *message)
 static const struct outside_rule rules[] = {
 	{&pb__service_spec__descriptor,
 	 "mode replicas max_concurrent task update rollback endpoint_mode ports depends_on schedule "
-	 "rebalance http has_sidecars written",
+	 "rebalance http has_sidecars written before_backup",
 	 .examined = "name labels", examine_service},
 	{&pb__task_spec__descriptor,
 	 "container limits reservations restart placement networks log force_update anchors "
@@ -460,6 +460,7 @@ static const struct outside_rule rules[] = {
 	{&pb__key_value__descriptor, "key value"},
 	{&pb__healthcheck__descriptor, "test interval_ms timeout_ms retries start_period_ms start_interval_ms"},
 	{&pb__hook__descriptor, "command user workdir env timeout_ms"},
+	{&pb__backup_command__descriptor, "command timeout_ms"},
 	{&pb__ulimit__descriptor, "name soft hard"},
 	{&pb__resources__descriptor,
 	 "nano_cpus memory pids generic memory_swap cpu_shares cpuset cpu_period_us block_io"},

@@ -64,6 +64,7 @@ static void add_protection(const struct store *s, const Pb__VolumeGroup *g, Pb__
 		return;
 	if (group_backup_holds(g, m->name))
 		item->backup_ms = group_backup(g)->instant_ms;
+	item->backup_is_incomplete = item->backup_ms != 0 && group_backup(g)->n_failed_commands > 0;
 	item->expected_pause_ms = pauses_expected_ms(g);
 	item->max_pause_ms = item->expected_pause_ms != 0 ? pauses_limit_ms(g) : 0;
 	if (half != NULL && group_is_on_two_disks(g, store_node(s, g->primary_id), half))

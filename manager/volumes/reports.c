@@ -9,6 +9,7 @@
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
+#include "proto/backup_command.h"
 #include "proto/backup_rules.h"
 #include "proto/format_features.h"
 #include "proto/format_version.h"
@@ -78,6 +79,24 @@ static void record_deleting(struct store_tx *tx, const char *target_name, Pb__De
 	}
 }
 
+static void record_failed_command(const struct store_tx *tx, Pb__VolumeGroup *g,
+				  const Pb__GroupBackup *outcome)
+{
+	const char *failure = backup_command_find_failure(outcome->failed_commands,
+							  outcome->n_failed_commands, g->id);
+	Pb__GroupBackup *b = g->backup;
+
+	while (b->n_failed_commands > 0)
+		msg_free(&b->failed_commands[--b->n_failed_commands]->base);
+	if (failure == NULL ||
+	    !store_has_feature(store_tx_get_store(tx), FEATURE_BACKUP_COMMANDS)) {
+		b->incomplete_since_ms = 0;
+		return;
+	}
+	backup_command_add_failure(&b->failed_commands, &b->n_failed_commands, g->id, failure);
+	b->incomplete_since_ms = b->incomplete_since_ms ?: b->instant_ms;
+}
+
 static void record_outcome(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__GroupBackup *outcome)
 {
 	Pb__GroupBackup *b = g->backup;
@@ -89,6 +108,7 @@ static void record_outcome(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__Gr
 								       : store_tx_now(tx);
 		set_text(&b->snapshot, outcome->snapshot);
 		set_text(&b->warning, outcome->warning);
+		record_failed_command(tx, g, outcome);
 	}
 	if (outcome->check == PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE)
 		msg_set_str(&b->warning, "");

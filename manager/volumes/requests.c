@@ -485,7 +485,8 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 	msg_set_str(&b->error, error);
 	if (*error == 0) {
 		b->due_ms = b->next_ms;
-		row_add_event(tx, g, "backup", "snapshot %.8s is in %s", b->snapshot, b->target);
+		row_add_event(tx, g, "backup", "snapshot %.8s is in %s%s", b->snapshot, b->target,
+			      b->n_failed_commands > 0 ? ", but is incomplete" : "");
 		return;
 	}
 	/* Each such attempt freezes the tasks for nothing, so the delay doubles. */

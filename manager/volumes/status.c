@@ -181,6 +181,11 @@ static void check_backup(const struct alert_search *a, const Pb__VolumeGroup *g)
 					    .detail = explain_late_backup(a->store, g),
 					    .command = better_step,
 					    .since_ms = since_ms});
+	if (b->n_failed_commands > 0)
+		alert(a, g->members[0]->name, NULL,
+		      (struct volume_alert){PROBLEM_BACKUP_INCOMPLETE,
+					    .detail = b->failed_commands[0]->error,
+					    .since_ms = b->incomplete_since_ms});
 	if (*b->warning != 0)
 		alert(a, g->members[0]->name, NULL,
 		      (struct volume_alert){PROBLEM_BACKUP_WARNING,

@@ -283,6 +283,13 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .next_step = "swarmctl stack backup {PROJECT}",
 		 .cause = "The volumes of the project could not be captured together.",
 		 .remedy = "Remove the cause that the entry names, and back up again."},
+	[PROBLEM_BACKUP_INCOMPLETE] =
+		{"backup-incomplete", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
+		 .title = "{VOLUME} has an incomplete last backup",
+		 .next_step = "swarmctl volume backup {VOLUME}",
+		 .cause = "A service's x-swarm-before-backup has failed, so the backup has the "
+			  "files, but may lack what was only in memory.",
+		 .remedy = "Correct the command or raise its timeout, and back up again."},
 	[PROBLEM_LONG_PAUSE] =
 		{"long-pause", ABOUT_VOLUME, SEVERITY(NOTICE), KEY_BY_PHRASE,
 		 .title = "{VOLUME} needs a long pause for each backup or standby update",

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/backup_command.h"
 #include "proto/deploy/optional_settings.h"
 #include "proto/deploy/rules.h"
 #include "proto/format_features.h"
@@ -45,6 +46,16 @@ static int check_secret_env(const Pb__ServiceSpec *s, uint32_t format, struct sw
 	if (!secret_env_is_used(s->task->container))
 		return 0;
 	if (format_require(format, FEATURE_SECRET_ENV, "x-secret-env", err) != 0)
+		return sw_wrap(err, "service %s", s->name);
+	return 0;
+}
+
+/* A node of an earlier release would make the backup without the command, and call it complete. */
+static int check_backup_command(const Pb__ServiceSpec *s, uint32_t format, struct sw_error *err)
+{
+	if (s->before_backup == NULL)
+		return 0;
+	if (format_require(format, FEATURE_BACKUP_COMMANDS, BACKUP_COMMAND_KEY, err) != 0)
 		return sw_wrap(err, "service %s", s->name);
 	return 0;
 }
@@ -93,7 +104,8 @@ static int fit_service(Pb__ServiceSpec *s, struct fit_target target, char ***war
 
 	if (recursion != NULL)
 		warn_about_service(warnings, s, recursion);
-	if (check_secret_env(s, target.format, err) != 0)
+	if (check_secret_env(s, target.format, err) != 0 ||
+	    check_backup_command(s, target.format, err) != 0)
 		return err->code;
 	/* There, the restart that a link implies would cost the container its files. */
 	if (!format_has(target.format, FEATURE_LINEAGES))
@@ -117,7 +129,8 @@ static int check_volume_policy(const Pb__VolumePolicy *p, uint32_t format, struc
 	if (p->sync_size != 0)
 		return format_require(format, FEATURE_SYNC_STANDBYS, "a synchronous standby", err);
 	if (p->is_default && p->max_pause_ms != 0)
-		return format_require(format, FEATURE_PROJECT_STANDBYS, "a project's max_pause", err);
+		return format_require(format, FEATURE_PROJECT_STANDBYS, "a project's max_pause",
+				      err);
 	if (p->backup != NULL && p->backup->instant_per_node)
 		return format_require(format, FEATURE_PROJECT_BACKUPS, "x-swarm-backup.instant",
 				      err);

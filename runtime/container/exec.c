@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 struct rt_exec {
@@ -21,6 +22,7 @@ struct rt_exec {
 	struct sw_timer deadline_timer;
 	unsigned n_open_handles; /* libuv handles; the struct is freed when this reaches 0 */
 	size_t output_len;
+	bool keeps_last_output;
 	struct rt_exec_result result;
 	rt_exec_done_fn on_done;
 	void *ctx;
@@ -44,6 +46,20 @@ static void timer_on_close(uv_handle_t *h)
 	exec_on_handle_closed(container_of((uv_timer_t *)h, struct rt_exec, deadline_timer.uv));
 }
 
+static void keep_last_output(struct rt_exec *e, const char *bytes, size_t n)
+{
+	const size_t capacity = sizeof e->result.output - 1;
+	size_t n_new = MIN(n, capacity), n_old = MIN(e->output_len, capacity - n_new);
+	char *output = e->result.output;
+
+	memmove(output, output + e->output_len - n_old, n_old);
+	memcpy(output + n_old, bytes + n - n_new, n_new);
+	e->output_len = n_old + n_new;
+	output[e->output_len] = 0;
+	for (size_t i = n_old; i < e->output_len; i++)
+		output[i] = output[i] ?: ' '; /* a NUL would hide the rest */
+}
+
 /*
  * Reads only once, so that a command that prints without end can't hold the event loop. One read is
  * enough to fill the result. Returns false at the end of the stream.
@@ -56,6 +72,10 @@ static bool read_output(struct rt_exec *e)
 
 	if (n_read <= 0)
 		return n_read < 0 && (errno == EAGAIN || errno == EINTR);
+	if (e->keeps_last_output) {
+		keep_last_output(e, buf, (size_t)n_read);
+		return true;
+	}
 	n_to_copy = (size_t)n_read < space ? (size_t)n_read : space;
 	memcpy(e->result.output + e->output_len, buf, n_to_copy);
 	e->output_len += n_to_copy;
@@ -84,7 +104,10 @@ static void exec_on_end(const struct rt_process_result *process_result, void *ct
 {
 	struct rt_exec *e = ctx;
 
-	(void)read_output(e);
+	enum { READS_PER_PIPE = 32 }; /* a pipe holds 1 MiB at most */
+
+	for (int i = 0; i < (e->keeps_last_output ? READS_PER_PIPE : 1); i++)
+		(void)read_output(e);
 	e->result.code = process_result->code;
 	if (!process_result->started && e->output_len == 0)
 		snprintf(e->result.output, sizeof e->result.output, "%s", process_result->reason);
@@ -129,6 +152,7 @@ int rt_exec_process(struct rt_container *c, const struct rt_process_spec *spec, 
 	}
 	e->output_read_fd = fds[0];
 	e->on_done = done;
+	e->keeps_last_output = spec->keeps_last_output;
 	e->ctx = ctx;
 	fcntl(e->output_read_fd, F_SETFL, O_NONBLOCK);
 	SW_ASSERT(uv_poll_init(c->rt->loop, &e->output_poll, e->output_read_fd) == 0);

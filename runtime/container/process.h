@@ -27,6 +27,7 @@ struct rt_process_spec {
 	bool detach;
 	unsigned rows, columns;             /* size of the terminal, or 0 if unknown */
 	int stdin_fd, stdout_fd, stderr_fd; /* still owned by the caller; -1 means /dev/null */
+	bool keeps_last_output; /* for rt_exec_process: the result has the last bytes, not the first */
 };
 
 struct rt_process_result {

@@ -3,6 +3,7 @@
 /* Tests what a project's snapshots say about themselves, which ones a restore takes, and which stay. */
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/backup_command.h"
 #include "proto/backup_retention.h"
 #include "proto/backup_snapshot.h"
 #include "proto/backup_tags.h"
@@ -51,6 +52,8 @@ static void describe_remarks(const struct restore_row *row, struct sw_buf *b)
 		sw_buf_addf(b, "; %s is outdated", name);
 	if (row->passed_over != NULL)
 		sw_buf_addf(b, "; %s passes over %s", name, row->passed_over->id);
+	if (row->last_complete != NULL)
+		sw_buf_addf(b, "; %s was last complete in %s", name, row->last_complete->id);
 	if (row->empty_start.before != NULL)
 		sw_buf_addf(b, "; %s had other data in %s", name, row->empty_start.before->id);
 	if (restore_row_changes_image(row))
@@ -386,6 +389,61 @@ static void a_backup_after_down_hides_no_deleted_volume(void **state)
 			    "b:shop_files a:shop_db");
 }
 
+#define UNSAVED(name) \
+	"members: \"" name "\" items { name: \"" name "\" series: 1 command_failure: \"f\" } "
+#define DB_UNSAVED UNSAVED("shop_db") DATA("shop_files", 1) WHOLE("")
+#define FAILING_SINCE_C                     \
+	SNAPSHOT("a", 1, BOTH(1) WHOLE("")) \
+	SNAPSHOT("b", 2, BOTH(1) WHOLE("")) \
+	SNAPSHOT("c", 3, DB_UNSAVED) SNAPSHOT("d", 4, DB_UNSAVED) SNAPSHOT("e", 5, DB_UNSAVED)
+
+static void a_failed_command_does_not_make_a_restore_go_back(void **state)
+{
+	(void)state;
+	assert_string_equal(choose(FAILING_SINCE_C),
+			    "e:shop_db,shop_files; shop_db was last complete in b");
+	assert_string_equal(choose(SNAPSHOT("a", 1, DB_UNSAVED)), "a:shop_db,shop_files");
+}
+
+static void the_last_backup_without_a_failed_command_stays(void **state)
+{
+	(void)state;
+	assert_string_equal(expire(FAILING_SINCE_C, "keep_last: 1", NULL), "acd");
+	assert_string_equal(
+		expire(FAILING_SINCE_C SNAPSHOT("f", 6, BOTH(1) WHOLE("")), "keep_last: 1", NULL),
+		"abcde");
+	assert_string_equal(expire(SNAPSHOT("a", 1, DATA("db", 1)) SNAPSHOT("b", 2, UNSAVED("db"))
+					   SNAPSHOT("c", 3, UNSAVED("db")),
+				   "keep_last: 1", NULL),
+			    "b");
+}
+
+static void a_failure_is_one_short_and_harmless_line(void **state)
+{
+	char flood[3001] = {0};
+	sw_automsg Pb__BackupSnapshot *s = msg_new(&pb__backup_snapshot__descriptor);
+	int64_t rank;
+
+	(void)state;
+	sw_autofree char *text = backup_command_describe_failure(
+		"db.1", "exited with 1", "a\nb\x1b[2J \xc2\x9b \xff \xc3\xa4\r\n");
+
+	assert_string_equal(
+		text,
+		"x-swarm-before-backup of db.1 exited with 1: a\\nb\\x1b[2J \\x9b ? \xc3\xa4");
+	for (size_t i = 0; i < sizeof flood - 1; i += 3)
+		memcpy(flood + i, "\xe2\x82\xac", 3);
+	sw_autofree char *tail = backup_command_describe_failure("db", "failed", flood);
+	sw_autofree char *cut = backup_command_clean_failure(flood);
+
+	assert_string_equal(strstr(tail, "...") + 3, flood + 3000 - 198);
+	assert_string_equal(cut, flood + 3000 - 399);
+	/* Whoever has the repository's password can write a tag. */
+	backup_tags_read("item=db:1:shop_db:1:%2Fdata:n1::redis::bad%0A%FF", s, &rank);
+	assert_string_equal(snapshot_find_failed_command(s, "db"), "bad\\n?");
+	assert_false(s->items[0]->is_continued);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -403,6 +461,9 @@ int main(void)
 		cmocka_unit_test(a_restore_acts_only_on_the_record),
 		cmocka_unit_test(data_that_was_brought_back_has_not_started_empty),
 		cmocka_unit_test(of_two_projects_the_newer_backup_gets_a_name),
+		cmocka_unit_test(a_failed_command_does_not_make_a_restore_go_back),
+		cmocka_unit_test(the_last_backup_without_a_failed_command_stays),
+		cmocka_unit_test(a_failure_is_one_short_and_harmless_line),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -362,6 +362,8 @@ static const struct problem_case {
 	 " } volume_policies { source: shop_b backup { target: vault cron: \"@hourly\" } }"},
 	{"backup-not-one-instant", "shop has a backup that is not of one instant", VOLUME,
 	 GROUP "backup { project: shop joint { why_apart: w } }"},
+	{"backup-incomplete", "shop_a has an incomplete last backup", NOT_IN_0_4,
+	 "shop_db shop shop_a", GROUP "backup { failed_commands { error: w } }"},
 	{"long-pause", "shop_a needs a long pause for each backup or standby update", NOT_IN_0_4,
 	 "shop_db shop shop_a", GROUP "policy { " DAILY " } forecast_ms: 2500"},
 	{"sync-one-disk", "shop_a is on one disk", VOLUME, SYNC("")},

@@ -1,6 +1,7 @@
-// links: control
+// links: control dispatch
 // with: lib/msg_text.c
 /* Tests what an operator who is limited to a project may change (manager/scope). */
+#include "manager/dispatch/backup_commands.h"
 #include "manager/scope/exposed_dirs.h"
 #include "tests/unit/scope_fixture.h"
 
@@ -161,6 +162,39 @@ static void root_is_not_handed_out_unawares(void **state)
 	expect_refusal(w, open_projects(w, "projects: shop"), "would have root");
 	expect_success(w, open_projects(w, "projects: shop read_only: true"));
 	expect_success(w, open_projects(w, "projects: shop force: true"));
+	world_free(w);
+}
+
+static void a_backup_command_enters_no_task_that_an_exec_could_not(void **state)
+{
+	struct world *w = world_with_shop();
+	struct store_iter it = {0};
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+	size_t n_refused = 0;
+
+	(void)state;
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 6");
+	commit(w, tx);
+	store_tx_free(tx);
+	expect_success(w, deploy_web(w, CI, "before_backup { command: save }", ""));
+	expect_success(w, deploy_web(w, FULL, "task { container { privileged: true } }", ""));
+	run_until_idle(w);
+	/* The gift is withdrawn, but the privileged task has yet to be replaced. */
+	expect_success(w, deploy_web(w, FULL, "before_backup { command: save }", ""));
+	for (const Pb__Task *t;
+	     (t = (const Pb__Task *)store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		const Pb__Service *s = store_service(w->store, t->service_id);
+		const Pb__Revision *r = store_revision(w->store, t->revision_id);
+		sw_automsg Pb__TaskAssignment *a = msg_new(&pb__task_assignment__descriptor);
+
+		if (s->spec->before_backup == NULL || r == NULL)
+			continue;
+		backup_commands_add_to_assignment(w->store, s, t, a);
+		assert_int_equal(a->before_backup->n_command,
+				 r->task->container->privileged ? 0 : 1);
+		n_refused += strstr(a->before_backup_refusal, "not been given: privileged") != NULL;
+	}
+	assert_true(n_refused > 0);
 	world_free(w);
 }
 
@@ -489,6 +523,7 @@ int main(void)
 		cmocka_unit_test(a_gift_allows_only_itself),
 		cmocka_unit_test(data_and_paths_cannot_be_claimed),
 		cmocka_unit_test(root_is_not_handed_out_unawares),
+		cmocka_unit_test(a_backup_command_enters_no_task_that_an_exec_could_not),
 		cmocka_unit_test(a_gift_keeps_the_limits_that_it_was_deployed_with),
 		cmocka_unit_test(backups_survive_a_detour_and_a_rollback),
 		cmocka_unit_test(names_are_guarded_once_a_neighbor_has_joined),
