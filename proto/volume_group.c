@@ -209,6 +209,20 @@ uint64_t group_source_for(const Pb__VolumeGroup *g, uint64_t node_id)
 		       : 0;
 }
 
+uint64_t group_early_source_for(const Pb__VolumeGroup *g, uint64_t node_id)
+{
+	bool awaits_unpacking =
+		g->state == PB__GROUP_STATE__GROUP_UNPACKING && node_id == group_target_id(g);
+
+	return awaits_unpacking && g->operation->unpacker_id != node_id ? g->operation->unpacker_id
+									: 0;
+}
+
+uint64_t group_sender_for(const Pb__VolumeGroup *g, uint64_t node_id)
+{
+	return group_source_for(g, node_id) ?: group_early_source_for(g, node_id);
+}
+
 bool group_mirror_lacks(const Pb__GroupMirror *mirror, const char *member)
 {
 	for (size_t i = 0; mirror != NULL && i < mirror->n_lacks; i++)

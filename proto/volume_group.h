@@ -51,6 +51,10 @@ uint64_t group_next_node(const Pb__VolumeGroup *g, size_t *position);
 bool group_involves_node(const Pb__VolumeGroup *g, uint64_t node_id);
 /** The node whose data `node_id` may fetch now, or 0. */
 uint64_t group_source_for(const Pb__VolumeGroup *g, uint64_t node_id);
+/** The node that is still unpacking a backup for `node_id`, and may send what it has so far; or 0. */
+uint64_t group_early_source_for(const Pb__VolumeGroup *g, uint64_t node_id);
+/** Whichever of the two there is, or 0. */
+uint64_t group_sender_for(const Pb__VolumeGroup *g, uint64_t node_id);
 /** Whether the node's mirror must hold one instant at all times. */
 bool group_mirror_is_protected(const Pb__VolumeGroup *g, uint64_t node_id);
 

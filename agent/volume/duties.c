@@ -110,8 +110,12 @@ static void begin_report(struct duty *duty, Pb__VolumeReport *from)
 static bool has_room_for(const struct duties *d, enum job_kind kind)
 {
 	static const unsigned limits[N_JOB_KINDS] = {
-		[JOB_SETTLE] = 32, [JOB_ABANDON] = 16, [JOB_STEP] = 32,
-		[JOB_STANDBY] = 4, [JOB_BACKUP] = 1, /* restic locks the whole repository to remove snapshots */
+		[JOB_SETTLE] = 32,
+		[JOB_ABANDON] = 16,
+		[JOB_STEP] = 32,
+		[JOB_HEAD_START] = UNPACKING_MAX,
+		[JOB_STANDBY] = 4,
+		[JOB_BACKUP] = 1, /* restic locks the whole repository to remove snapshots */
 	};
 
 	return d->n_jobs[kind] < limits[kind];
@@ -216,6 +220,8 @@ static void take_outcome(struct duty *duty, struct job *job, const struct sw_err
 		duty->update_due_ms = 0;
 	else if (job->kind == JOB_STANDBY)
 		schedule_update(duty, err->code);
+	else if (job->kind == JOB_HEAD_START)
+		duty->update_due_ms = now_ms + pace_next_head_start_ms(job->rereading_ms);
 }
 
 static bool is_unpacking(const Pb__VolumeGroup *g, enum job_kind kind)
@@ -362,6 +368,10 @@ static void start_next_job(struct duty *duty)
 	} else if (is_settle_due) {
 		if (has_room_for(d, JOB_SETTLE) && !shares_member_with_removed_duty(duty))
 			start_job(duty, JOB_SETTLE);
+	} else if (group_early_source_for(g, self_id(d)) != 0) {
+		if (has_source && sw_mono_ms() >= duty->update_due_ms &&
+		    has_room_for(d, JOB_HEAD_START))
+			start_job(duty, JOB_HEAD_START);
 	} else if (can_update && backup->is_running && backup->node_id == self_id(d) &&
 		   (r->backup == NULL || r->backup->run != backup->run) &&
 		   (d->run != NULL ? backup_run_admits(d->run, g) : has_room_for(d, JOB_BACKUP))) {

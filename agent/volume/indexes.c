@@ -83,10 +83,14 @@ static void delete_if_unneeded(void *arg, int dir_fd, const char *name)
 	const Pb__VolumeGroup *g = job->duty->group;
 	const char *rest = name + strlen("index-");
 	sw_autofree char *text = sw_strndup(rest, strcspn(rest, "-"));
-	uint64_t node_id;
+	uint64_t node_id = 0;
+	bool is_for_peer = job->kind != JOB_ABANDON && sw_id_parse(text, &node_id) &&
+			   group_involves_node(g, node_id);
+	/* A restore's last update goes on from those that were sent during the unpacking. */
+	bool serves_peer = is_for_peer && (g->primary_id == job->node_id ||
+					   group_sender_for(g, node_id) == job->node_id);
 
-	if (job->kind == JOB_ABANDON || g->primary_id != job->node_id ||
-	    !sw_id_parse(text, &node_id) || !group_involves_node(g, node_id))
+	if (!serves_peer)
 		(void)unlinkat(dir_fd, name, 0);
 }
 

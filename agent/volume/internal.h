@@ -32,7 +32,15 @@ struct halves {
 	bool needs_reset; /* of the host, because the kernel does not release a half */
 };
 
-enum job_kind { JOB_SETTLE, JOB_ABANDON, JOB_STEP, JOB_BACKUP, JOB_STANDBY, N_JOB_KINDS };
+enum job_kind {
+	JOB_SETTLE,
+	JOB_ABANDON,
+	JOB_STEP,
+	JOB_BACKUP,
+	JOB_STANDBY,
+	JOB_HEAD_START, /* the target of a restore fetches what has been unpacked so far */
+	N_JOB_KINDS
+};
 
 /** Only `env` and `copies` may be read on other threads. */
 struct duties {
@@ -62,6 +70,7 @@ struct job {
 	_Atomic int activity;     /* a Pb__VolumeActivity */
 	struct backup_part *part; /* for JOB_BACKUP */
 	uint64_t update_due_ms; /* like the duty's, for a backup that updates the standby itself */
+	uint64_t rereading_ms;  /* for JOB_HEAD_START: what the source must read again next time */
 	bool awaits_disk;       /* settling has ended at PLAN_AWAIT_DISK */
 	bool must_settle;       /* an update has found a mirror that must be put aside first */
 	bool is_outdated;       /* a new transition has begun; only the loop uses this */
@@ -147,6 +156,9 @@ int backup_take_part(struct job *job, struct worker *w, struct sw_error *err) SW
 int unpack_snapshot(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 /** Where unpack_snapshot puts a member; if `member` is negative, the directory with all of them. */
 char *unpack_path(const struct copies *c, const Pb__VolumeGroup *g, int member);
+/** Opens a member's unpacked files, also while restic is writing them. SW_EUNAVAIL means "not yet". */
+int unpack_open(const struct copies *c, const Pb__VolumeGroup *g, size_t member, int *ret_fd,
+		struct sw_error *err) SW_MUST_CHECK;
 /**
  * On the node that has unpacked the data and is to use it, stages it by renaming. Sets *ret_is_done
  * unless it has to be copied after all.

@@ -166,6 +166,10 @@ int job_run(struct job *job, struct worker *w, struct sw_error *err)
 		break;
 	case JOB_STANDBY:
 		return job_update_standby(job, w, err);
+	case JOB_HEAD_START:
+		/* This only saves time. The restore's own step meets any lasting failure again. */
+		(void)!receive_update(job, w, 0, &(struct sw_error){0});
+		return 0;
 	default:
 		return settle_abandon(job, w, err);
 	}

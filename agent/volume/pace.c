@@ -23,3 +23,11 @@ uint64_t pace_next_update_ms(uint64_t every_ms, uint64_t age_ms, int rc,
 		return delay_ms;
 	return every_ms > BACKOFF_MAX_MS ? every_ms : BACKOFF_MAX_MS;
 }
+
+/* Each update reads the unfinished files whole, which must not slow down the unpacking itself. */
+uint64_t pace_next_head_start_ms(uint64_t rereading_ms)
+{
+	enum { DELAY_MIN_MS = 1000, DELAY_PER_READING = 6 };
+
+	return DELAY_MIN_MS + DELAY_PER_READING * (rereading_ms < UINT32_MAX ? rereading_ms : 0);
+}

@@ -9,3 +9,5 @@
  */
 uint64_t pace_next_update_ms(uint64_t every_ms, uint64_t age_ms, int rc,
 			     unsigned *n_costly_failures);
+/** Returns the delay after a restore's early update, whose source has to read some files again. */
+uint64_t pace_next_head_start_ms(uint64_t rereading_ms);

@@ -39,6 +39,7 @@ struct receiver {
 	struct sink *sinks;
 	uint64_t journal_bytes;
 	bool is_step, needs_instant, read_all;
+	bool is_early; /* the source is still unpacking, so the copy remains incomplete */
 	bool may_hold; /* the rounds need no instant, since the last update of a move will follow */
 };
 
@@ -346,9 +347,9 @@ static int commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error 
 
 		state->lineage = g->members[i]->lineage;
 		state->epoch = g->members[i]->epoch;
-		state->instant_ms = end->instant_ms;
+		state->instant_ms = r->is_early ? 0 : end->instant_ms;
 		state->update_id = end->id;
-		state->transition = g->transition;
+		state->transition = r->is_early ? 0 : g->transition;
 		state->digest = end->digests[i];
 		state->serial = i < end->n_serials ? end->serials[i] : 0;
 		msg_add_str(&record->members, &record->n_members, g->members[i]->name);
@@ -457,7 +458,7 @@ static int fetch(struct receiver *r, struct sw_error *err)
 	if (r->job->source_address == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "there is no node to copy from");
 	worker_dial(r->worker, r->job->duties->env.tls, r->job->source_address,
-		    group_source_for(g, r->job->node_id));
+		    group_sender_for(g, r->job->node_id));
 	rc = worker_send(r->worker, request, err);
 	while (rc == 0 && (rc = worker_receive(r->worker, &part, err)) == 0 && part->end == NULL) {
 		struct sink *sink = &r->sinks[part->member < g->n_members ? part->member : 0];
@@ -467,6 +468,8 @@ static int fetch(struct receiver *r, struct sw_error *err)
 				     "the update names a volume that is not in the group");
 		else if (part->stage != PB__INSTANT_STAGE__STAGE_NONE && r->job->part != NULL)
 			rc = backup_part_answer(r->job->part, r->worker, part->stage, err);
+		else if (part->forecast_ms != 0 && r->is_early)
+			r->job->rereading_ms = part->forecast_ms;
 		else if (part->forecast_ms != 0)
 			r->job->report->forecast_ms = part->forecast_ms;
 		else if (part->wants_index)
@@ -486,13 +489,18 @@ static int fetch(struct receiver *r, struct sw_error *err)
 static int try_update(struct job *job, struct worker *w, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
-	struct receiver r = {job, w, g, sw_new_n(struct sink, g->n_members),
-			     .is_step = job->kind == JOB_STEP};
+	struct receiver r = {job,
+			     w,
+			     g,
+			     sw_new_n(struct sink, g->n_members),
+			     .is_step = job->kind == JOB_STEP || job->kind == JOB_HEAD_START,
+			     .is_early = job->kind == JOB_HEAD_START};
 	int rc = receive_recover(job, w, err);
 
 	r.needs_instant =
 		!r.is_step || group_is_restoring(g) || g->state == PB__GROUP_STATE__GROUP_CLOSING;
 	r.may_hold = !r.needs_instant;
+	r.needs_instant &= !r.is_early;
 	for (size_t i = 0; i < g->n_members; i++) {
 		r.sinks[i] = (struct sink){.root_fd = -1, .fd = -1, .apply = MIRROR_RUN_INIT};
 		rc = rc ?: open_sink(&r, i, err);

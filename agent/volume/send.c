@@ -91,7 +91,7 @@ static void authorize(void *arg)
 	const Pb__VolumeGroup *g = duty != NULL && !duty->is_removed ? duty->current->group : NULL;
 
 	if (g == NULL || g->transition != s->request->transition ||
-	    group_source_for(g, s->peer_id) != s->node_id) {
+	    group_sender_for(g, s->peer_id) != s->node_id) {
 		sw_fail(&s->refusal, SW_EDENIED,
 			"this node has not been told to send that volume there");
 		return;
@@ -273,6 +273,23 @@ static int run_only_round(struct sender *s, struct worker *w, struct sw_error *e
 	for (size_t i = 0; rc == 0 && i < s->group->n_members; i++)
 		rc = scan(s, w, i, MIRROR_SCAN, MIRROR_HURRY, 0, err);
 	return rc;
+}
+
+/* Sends what restic has unpacked so far. The restore's last update makes up for what this misses. */
+static int run_early_round(struct sender *s, struct worker *w, struct sw_error *err)
+{
+	Pb__UpdatePart news = PB__UPDATE_PART__INIT;
+	uint64_t rereading_us = 0;
+
+	for (size_t i = 0; i < s->group->n_members; i++) {
+		int rc = scan(s, w, i, MIRROR_SCAN, 0, 0, err);
+
+		if (rc != 0)
+			return rc;
+		rereading_us += s->sources[i].last.rest_us + s->sources[i].last.large_files_us;
+	}
+	news.forecast_ms = rereading_us / 1000 + 1;
+	return worker_send(w, &news, err);
 }
 
 /* The node's own path may be on another file system than the snapshots. */
@@ -502,6 +519,8 @@ static int run_rounds(struct sender *s, struct worker *w, struct sw_error *err)
 	sw_auto(pause) struct pause pause = PAUSE_INIT(s->duties, w, s->group);
 	int rc;
 
+	if (s->is_restore && s->group->state == PB__GROUP_STATE__GROUP_UNPACKING)
+		return run_early_round(s, w, err);
 	if (s->is_restore)
 		return run_only_round(s, w, err);
 	if (s->group->state == PB__GROUP_STATE__GROUP_CLOSING)
@@ -547,18 +566,16 @@ static int wait_for_duty(struct sender *s, struct worker *w, struct sw_error *er
 static int open_source(struct sender *s, struct worker *w, size_t i, struct sw_error *err)
 {
 	const struct copies *c = &s->duties->copies;
-	sw_autofree char *unpacked = s->is_restore ? unpack_path(c, s->group, (int)i) : NULL;
 	struct source *source = &s->sources[i];
 
-	if (unpacked != NULL &&
-	    (source->root_fd = open(unpacked, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)) < 0)
-		return sw_fail_sys(err, errno, "can't open %s", unpacked);
-	if (unpacked == NULL &&
+	if (s->is_restore && unpack_open(c, s->group, i, &source->root_fd, err) != 0)
+		return err->code;
+	if (!s->is_restore &&
 	    copies_open_live(c, s->group->members[i], &source->root_fd, err) != 0) {
 		worker_run_on_loop(w, recheck_duty, s);
 		return SW_ENOTFOUND;
 	}
-	source->is_own_path = unpacked == NULL && own_path_is_data(c, s->group->members[i]);
+	source->is_own_path = !s->is_restore && own_path_is_data(c, s->group->members[i]);
 	if (source->is_own_path) {
 		sw_close_fd(&source->root_fd);
 		if (own_path_open(c, s->group->members[i], &source->root_fd, err) != 0)

@@ -15,6 +15,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <linux/openat2.h>
 #include <stdio.h>
 
 /* The content of the file that marks the end of unpacking, if no sparse file has been filled in. */
@@ -32,6 +34,46 @@ static char *done_path(const struct job *job)
 	sw_autofree char *dir = unpack_path(&job->duties->copies, g, -1);
 
 	return sw_asprintf("%s/done-%s", dir, sw_id_format(g->operation->id).text);
+}
+
+/* A file that says where restic is writing the member, relative to the group's directory. */
+static char *pointer_path(const struct copies *c, const Pb__VolumeGroup *g, size_t member)
+{
+	sw_autofree char *dir = unpack_path(c, g, -1);
+
+	return sw_asprintf("%s/at-%s-%zu", dir, sw_id_format(g->operation->id).text, member);
+}
+
+static int open_growing(const struct copies *c, const Pb__VolumeGroup *g, size_t member)
+{
+	/* The snapshot decides what is on the way, so no link may be followed. */
+	const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
+				     .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
+	sw_autofree char *dir = unpack_path(c, g, -1);
+	sw_autofree char *pointer = pointer_path(c, g, member);
+	sw_autofree char *path = NULL;
+	sw_autoclose int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+	if (dir_fd < 0 || sw_read_file(pointer, PATH_MAX, &path, NULL, NULL) != 0)
+		return -1;
+	int fd = sw_openat2(dir_fd, path, &how);
+	/* Once restic has ended, the files are moved to their final place. */
+	sw_autofree char *number = sw_asprintf("%zu", member);
+
+	return fd >= 0 ? fd : sw_openat2(dir_fd, number, &how);
+}
+
+int unpack_open(const struct copies *c, const Pb__VolumeGroup *g, size_t member, int *ret_fd,
+		struct sw_error *err)
+{
+	sw_autofree char *path = unpack_path(c, g, (int)member);
+
+	if (g->state == PB__GROUP_STATE__GROUP_UNPACKING) {
+		*ret_fd = open_growing(c, g, member);
+		return *ret_fd < 0 ? sw_fail(err, SW_EUNAVAIL, "nothing has been unpacked yet") : 0;
+	}
+	*ret_fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	return *ret_fd < 0 ? sw_fail_sys(err, errno, "can't open %s", path) : 0;
 }
 
 /* Returns the name under which the snapshot has the member, if that is beyond doubt. */
@@ -230,6 +272,22 @@ static int make_empty_member(const Pb__GroupMember *m, const char *path, struct 
 	return 0;
 }
 
+/* A member that the snapshot lacks is staged empty. If it is spared, that is never used. */
+static int prepare_member(const struct job *job, size_t i, const char *path_in_snapshot,
+			  struct sw_error *err)
+{
+	const struct copies *c = &job->duties->copies;
+	const Pb__VolumeGroup *g = job->duty->group;
+	sw_autofree char *final_path = unpack_path(c, g, (int)i);
+	sw_autofree char *pointer = pointer_path(c, g, i);
+	sw_autofree char *place = path_in_snapshot != NULL ? sw_asprintf("tree%s", path_in_snapshot)
+							   : sw_asprintf("%zu", i);
+
+	if (path_in_snapshot == NULL && make_empty_member(g->members[i], final_path, err) != 0)
+		return err->code;
+	return sw_write_file_nosync(pointer, place, strlen(place), 0600, err);
+}
+
 int unpack_snapshot(struct job *job, struct worker *w, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
@@ -267,16 +325,17 @@ int unpack_snapshot(struct job *job, struct worker *w, struct sw_error *err)
 		return sw_fail(err, SW_ENOTFOUND, "the target has no such snapshot of the volume");
 	is_whole = n_found == json_array_size(json_object_get(json_array_get(list, 0), "paths"));
 	rc = sw_remove_tree(dir, err) ?: sw_mkdir_p(dir, 0700, err);
+	for (size_t i = 0; rc == 0 && i < g->n_members; i++)
+		rc = prepare_member(job, i, find_path(json_array_get(list, 0), g->members[i]), err);
 	if (rc == 0 && n_found > 0)
 		rc = restore_into(job, &r, dir, &args, is_whole, &is_as_stored, err);
-	/* A member that the snapshot lacks is staged empty. If it is spared, that is never used. */
 	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
 		const char *path = find_path(json_array_get(list, 0), g->members[i]);
 		sw_autofree char *from = sw_asprintf("%s/tree%s", dir, path ?: ""),
 				 *to = unpack_path(c, g, (int)i);
 
-		rc = path != NULL ? sw_rename(from, to, err)
-				  : make_empty_member(g->members[i], to, err);
+		if (path != NULL)
+			rc = sw_rename(from, to, err);
 	}
 	if (rc == 0) {
 		sw_autoclose int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

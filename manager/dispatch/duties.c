@@ -159,7 +159,7 @@ static void add_link(const struct store *store, uint64_t node_id, uint64_t peer_
 static Pb__VolumeDuty *build_duty(const struct store *store, const Pb__VolumeGroup *g,
 				  uint64_t node_id)
 {
-	const Pb__Node *source = store_node(store, group_source_for(g, node_id));
+	const Pb__Node *source = store_node(store, group_sender_for(g, node_id));
 	Pb__VolumeDuty *duty = msg_new(&pb__volume_duty__descriptor);
 	uint64_t standby_id = group_sync(g)->standby_id;
 

@@ -8,7 +8,10 @@ LAB=${LAB:-bpause}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 gb=${GB:-4} n_runs=5
 state=/var/lib/swarm-lab/$LAB/n1
-released=$("$integration_dir/build-release" 57d63dca5) || exit
+# The release's usual build is not optimized, so the program that reads the file is replaced by one that is.
+released=$work_dir/released
+cp -r "$("$integration_dir/build-release" 57d63dca5)" "$released" || exit
+cp "$("$integration_dir/build-release" 57d63dca5 swarm-mirror)/swarm-mirror" "$released" || exit
 current=$(build_programs) || exit
 mkdir "$work_dir/big" && cd "$work_dir/big" || exit
 
