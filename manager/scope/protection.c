@@ -182,8 +182,7 @@ void protection_add_data(struct outside *o)
 
 	if (stack == NULL || stack->removing)
 		return;
-	const struct survey survey = {o, stack, find_defaults(stack),
-				      has_different_backups(stack)};
+	const struct survey survey = {o, stack, find_defaults(stack), has_different_backups(stack)};
 
 	o->service = NULL;
 	while ((s = store_next_stack_service(store_tx_get_store(o->tx), stack->id, &stored)) !=

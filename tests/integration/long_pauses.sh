@@ -29,8 +29,7 @@ write_project() { # [VOLUME-SETTINGS]
 	YML
 }
 last_freeze() { stat -c %y "$run_dir/n1/run/pause"; }
-count_failures() { grep -c "x-max-pause" "$run_dir/n2/agent.log"; }
-has_failed_twice() { [ "$(count_failures)" -ge 2 ]; }
+last_attempt() { stat -c %y "$state/../n2/volumes/.mirrors/shop_db/_data/file"; } # each one writes to the incomplete mirror
 tail_sum() { ctl n1 exec shop_db sh -c 'tail -c +100 /data/file | md5sum'; }
 
 start_lab 2 1
@@ -48,10 +47,12 @@ write_project "x-standby: {every: 1s}, x-max-pause: 1ms"
 check "the limit is lowered" laptop up -d
 check "status gives notice, with both remedies" within 20 \
 	output_matches "shop_db needs a long pause.*max.pause.*xfs or btrfs" eval "despite_alerts ctl n1 status | xargs -0 | tr -s '\\n ' ' '"
-check "the standby's updates fail" within 30 has_failed_twice
-frozen=$(last_freeze) n_failures=$(count_failures)
-check "a retry fails too" within 60 output_differs "$n_failures" count_failures
-check "without freezing the task" output_is "$frozen" last_freeze
+check "the standby's update fails" within 30 grep -q x-max-pause "$run_dir/n2/agent.log"
+frozen=$(last_freeze)
+for retry in first second; do
+	check "there is a $retry retry" within 40 output_differs "$(sleep 1 && last_attempt)" last_attempt
+done
+check "but the task was not frozen again" output_is "$frozen" last_freeze
 check "a backup by hand fails" output_matches "x-max-pause" not laptop stack backup
 check "but it has tried" output_differs "$frozen" last_freeze
 write_project
