@@ -121,12 +121,14 @@ int deploy_pin_images(struct deploy *d, struct sw_error *err)
 
 int deploy_pin_late(struct deploy *d, const struct sw_strmap *images, struct sw_error *err)
 {
-	const struct resolver resolver = {d->client, d->out, deploy_latest_facts(d),
-					  d->intent->sends_logins, d->builds.unbuilt_images};
+	struct facts facts = *deploy_latest_facts(d); /* it borrows everything */
+	const struct resolver resolver = {d->client, d->out, &facts, d->intent->sends_logins,
+					  d->builds.unbuilt_images};
 	const Pb__StackSpec *spec = d->project->spec;
 	sw_autofree Pb__ServiceSpec **late = sw_new_n(Pb__ServiceSpec *, spec->n_services + 1);
 	size_t n_late = 0;
 
+	facts.lookup = NULL; /* its answers date from the outage */
 	for (size_t i = 0; i < spec->n_services; i++) {
 		const Pb__ContainerSpec *c = spec->services[i]->task->container;
 		bool may_pin = strchr(c->image, '@') == NULL && !sw_streq(c->pull_policy, "never");
