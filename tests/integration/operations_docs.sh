@@ -54,6 +54,7 @@ check "the cluster gets the tests' timers" ctl n1 update $SWARM_INIT_OPTIONS
 token=$(ctl n1 join-token -q worker)
 for n in n2 n3; do check_doc_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
 check_doc_example n1 'swarmctl net check'
+check_doc_example n1 'swarmctl node df n2'
 check_doc_example n1 'swarmctl operator create --read-only -o wall.ctx wall' # "wall" is the operator's name
 check "the operators admin and ci are created" eval 'ctl n1 operator create -o admin.ctx admin && ctl n1 operator create -o ci.ctx ci'
 check_doc_example n1 'swarmctl operator renew -o admin.ctx admin'
