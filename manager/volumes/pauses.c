@@ -31,10 +31,9 @@ char *pauses_describe_danger(const Pb__VolumeGroup *g)
 			? sw_asprintf("\"max_pause: %" PRIu64 "s\" to x-swarm-backup", advised_s)
 			: sw_asprintf("\"x-max-pause: %" PRIu64 "s\" to the volume", advised_s);
 
-	return sw_asprintf("its tasks are frozen for about %.1f s, and a copy fails if that takes "
-			   "over %g s. The "
-			   "pause grows with the files that keep changing. To allow more, add %s. "
-			   "To end the growth, move the node's data to xfs or "
-			   "btrfs, as the guide on large databases shows",
+	return sw_asprintf("its tasks are frozen for about %.2f s, and a copy fails if that takes "
+			   "over %g s. The pause grows with the files that keep changing. To allow "
+			   "more, add %s. To end the growth, move the node's data to xfs or btrfs, "
+			   "as the guide on large databases shows",
 			   (double)expected_ms / 1000, (double)limit_ms / 1000, setting);
 }

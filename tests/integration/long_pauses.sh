@@ -22,7 +22,6 @@ write_project() { # [VOLUME-SETTINGS]
 		    restart: always
 		    command: [sh, -c, 'while :; do date +%s%N | dd of=/data/file conv=notrunc 2>/dev/null; sleep 0.1; done']
 		    volumes: [db:/data]
-		    deploy: { placement: { constraints: [node.hostname == n1] } }
 		volumes:
 		  db: {${1-}}
 		x-swarm-backup: {to: offsite, cron: "@daily"}
@@ -36,7 +35,9 @@ start_lab 2 1
 make_cheap_repository "$work_dir/vault" "$work_dir/password"
 check "there is a target" laptop backup-target create offsite "$work_dir/vault" --password-file "$work_dir/password"
 write_project
+check "the worker takes no tasks at first" ctl n1 node update --availability pause n2
 check "the project is deployed" laptop up -d
+check "the worker may have a standby" ctl n1 node update --availability active n2
 check "its file is large" ctl n1 exec shop_db dd if=/dev/urandom of=/data/file bs=1M count=60 conv=notrunc
 sum=$(tail_sum)
 check "it is backed up" laptop stack backup
