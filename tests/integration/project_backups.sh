@@ -47,6 +47,15 @@ if [ "\$1 \$2" = "restore --quiet" ] && rm "$work_dir/prune" 2>/dev/null; then
 	echo "The specified key does not exist." >&2
 	exit 1
 fi
+# While the file "hold" exists, a restore looks unfinished: its notes have other content, and there is a file too many.
+if [ "\$1 \$2" = "restore --quiet" ] && [ -e "$work_dir/hold" ]; then
+	$(command -v restic) "\$@" || exit
+	notes=\$(find "\${4#--target=}" -name note)
+	for note in \$notes; do cp "\$note" "\$note.whole" && echo early >"\$note"; done
+	while [ -e "$work_dir/hold" ]; do sleep 0.2; done
+	for note in \$notes; do cat "\$note.whole" >"\$note" && rm "\$note.whole"; done
+	exit 0
+fi
 exec $(command -v restic) "\$@"
 SCRIPT
 chmod +x "$work_dir/bin/restic"
@@ -77,8 +86,14 @@ check "a dry run names the data" output_matches "/data of shop_queue on n" lapto
 check "a time chooses the last backup up to it" output_matches "$first" laptop stack restore --dry-run --at "$(date -d tomorrow '+%F %H:%M')"
 check "there is none from long ago" output_matches "no .*backup" not laptop stack restore shop --at "2001-01-02 14:00"
 check "none of this changes anything" output_is second read_all shop
+touch "$work_dir/hold"
 check "the restore is begun" laptop stack restore shop -d
+check "a worker gets the data while it is being unpacked" within 30 \
+	output_is early cat "/var/lib/swarm-lab/$LAB/n2/volumes/.restored/shop_data/_data/note"
+check "but no task does" output_is second read_all shop
+rm "$work_dir/hold"
 check "its repetition follows it" output_matches "being restored already" laptop stack restore shop
+check "nothing that was sent too early is left" output_is note laptop exec shop_db ls /data
 check "all data is back" output_is first read_all shop
 check "what it replaced is kept" output_is second cat "/var/lib/swarm-lab/$LAB/n2/volumes/shop_data.kept-1/_data/note"
 
