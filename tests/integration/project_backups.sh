@@ -91,8 +91,11 @@ check "the restore is begun" laptop stack restore shop -d
 check "a worker gets the data while it is being unpacked" within 30 \
 	output_is early cat "/var/lib/swarm-lab/$LAB/n2/volumes/.restored/shop_data/_data/note"
 check "but no task does" output_is second read_all shop
+laptop stack restore shop >"$work_dir/follower" 2>&1 &
+follower=$!
+check "its repetition follows it" within 30 grep -q "being restored already" "$work_dir/follower"
 rm "$work_dir/hold"
-check "its repetition follows it" output_matches "being restored already" laptop stack restore shop
+check "to its end" wait $follower
 check "nothing that was sent too early is left" output_is note laptop exec shop_db ls /data
 check "all data is back" output_is first read_all shop
 check "what it replaced is kept" output_is second cat "/var/lib/swarm-lab/$LAB/n2/volumes/shop_data.kept-1/_data/note"
