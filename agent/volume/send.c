@@ -396,7 +396,29 @@ static bool is_hopeless(const struct sender *s)
 	return s->request->is_retry && s->forecast_ms > pause_limit_ms(s->group);
 }
 
-/* What the commands write, such as a dump, is copied beside the tasks, and not during the pause. */
+/*
+ * What the commands have written is copied beside the tasks. But the pause would read a large dump
+ * again, unless a round has seen it after it has settled (runtime/mirror/scan.c).
+ */
+static int copy_results_of_commands(struct sender *s, struct worker *w, struct sw_error *err)
+{
+	enum { SETTLED_AFTER_MS = 3100, NOTABLE_MS = 50 };
+	uint64_t settled_ms = sw_mono_ms() + SETTLED_AFTER_MS;
+
+	s->end.instant_ms = 0;
+	s->request->read_all = false; /* that has been done */
+	int rc = run_live_rounds(s, w, err);
+
+	if (rc == 0 && forecast_pause_ms(s) > s->forecast_ms + NOTABLE_MS) {
+		uint64_t now_ms = sw_mono_ms();
+
+		s->end.instant_ms = 0;
+		rc = worker_sleep(w, settled_ms > now_ms ? settled_ms - now_ms : 1, err)
+			     ?: run_live_rounds(s, w, err);
+	}
+	return rc ?: send_forecast(s, w, err);
+}
+
 static int prepare_for_backup(struct sender *s, struct worker *w, struct sw_error *err)
 {
 	bool will_fail = is_hopeless(s) && s->end.instant_ms == 0;
@@ -409,11 +431,7 @@ static int prepare_for_backup(struct sender *s, struct worker *w, struct sw_erro
 
 	if (s->commands.failure != NULL)
 		s->end.command_failure = s->commands.failure;
-	if (rc != 0 || !s->commands.has_run)
-		return rc;
-	s->end.instant_ms = 0;
-	s->request->read_all = false; /* that has been done */
-	return run_live_rounds(s, w, err) ?: send_forecast(s, w, err);
+	return rc == 0 && s->commands.has_run ? copy_results_of_commands(s, w, err) : rc;
 }
 
 /* Sends nothing. Returns SW_ETIMEOUT if the pause would be too long. */
