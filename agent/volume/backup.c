@@ -5,6 +5,7 @@
 #include "agent/volume/backup_run.h"
 #include "agent/volume/joint_pause.h"
 #include "agent/volume/repository.h"
+#include "agent/volume/standby_run.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/outside.h"
@@ -63,7 +64,9 @@ static void update_standby_if_due(struct job *job, struct worker *w)
 {
 	struct sw_error err = {0};
 
-	if (is_also_standby(job) && !job->must_settle && sw_mono_ms() >= job->update_due_ms)
+	if (!is_also_standby(job) || job->must_settle)
+		return;
+	if (sw_mono_ms() >= job->update_due_ms || standby_run_summons_job(job, w))
 		duty_report_update(job, w, job_update_standby(job, w, &err));
 }
 
@@ -154,6 +157,7 @@ static void update_mirror(struct backup_part *part, struct worker *w)
 	int rc = await_turn_to_update(part->run, w, &err);
 
 	part->asks_for_instant = can_have_instant(part->run);
+	backup_part_join_commit(part);
 	part->is_joint = false;
 	part->pause_ms = 0;
 	part->setback = part->failure = (struct sw_error){0};
@@ -165,6 +169,7 @@ static void update_mirror(struct backup_part *part, struct worker *w)
 		part->is_for_snapshot = false;
 		part->run->n_updating--;
 	}
+	backup_part_leave_commit(part);
 	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_NONE;
 	settle_describe_mirror(job);
 	if (rc != 0)

@@ -1,8 +1,10 @@
 #include "agent/volume/backup_run.h"
 
+#include "agent/volume/joint_commit.h"
 #include "base/assert.h"
 #include "base/rand.h"
 #include "proto/backup_command.h"
+#include "proto/project_standby.h"
 
 _Static_assert(RUN_SEATED + RUN_ATTEMPTS_MAX * N_STEPS < STAGE_LAST, "each stage needs a bit");
 
@@ -30,6 +32,8 @@ static struct backup_run *backup_run_new(const Pb__VolumeGroup *g)
 static void backup_run_free(struct backup_run *run)
 {
 	meeting_fini(&run->meeting);
+	for (size_t i = 0; i < RUN_ATTEMPTS_MAX; i++)
+		joint_commit_free(run->commits[i]);
 	msg_free(&run->order->base);
 	msg_free(&run->outcome->base);
 	free(run->group_ids);
@@ -127,6 +131,42 @@ bool backup_run_spans_nodes(const struct backup_run *run)
 	return false;
 }
 
+static bool is_project_standby(const struct backup_part *part)
+{
+	return group_has_project_standby_on(part->job->duty->group, part->job->node_id);
+}
+
+static struct joint_commit *make_commit(const struct backup_run *run)
+{
+	sw_autofree uint64_t *ids = sw_new_n(uint64_t, run->n_parts);
+	size_t n = 0;
+
+	for (size_t i = 0; i < run->n_parts; i++)
+		if (is_project_standby(&run->parts[i]))
+			ids[n++] = run->group_ids[i];
+	return joint_commit_new(ids, n);
+}
+
+void backup_part_join_commit(struct backup_part *part)
+{
+	struct backup_run *run = part->run;
+
+	if (!part->asks_for_instant || !is_project_standby(part))
+		return;
+	if (run->order->joint->instant_per_node && backup_run_spans_nodes(run))
+		return;
+	struct joint_commit *made = make_commit(run), *first = NULL;
+
+	if (!atomic_compare_exchange_strong(&run->commits[part->attempt], &first, made))
+		joint_commit_free(made);
+	part->job->joint_commit = run->commits[part->attempt];
+}
+
+void backup_part_leave_commit(struct backup_part *part)
+{
+	joint_commit_call_off(take_ptr(&part->job->joint_commit));
+}
+
 void backup_part_ask_for_instant(const struct backup_part *part, Pb__UpdatePart *request)
 {
 	const struct backup_run *run = part->run;
@@ -185,6 +225,8 @@ int backup_part_answer(struct backup_part *part, struct worker *w, Pb__InstantSt
 void backup_part_note_end(struct backup_part *part, const Pb__UpdateEnd *end)
 {
 	part->is_joint = part->asks_for_instant && end->is_joint;
+	if (!part->is_joint)
+		backup_part_leave_commit(part);
 	part->pause_ms = end->pause_ms > part->pause_ms ? end->pause_ms : part->pause_ms;
 	if (!part->is_for_snapshot)
 		return;
@@ -204,5 +246,6 @@ void backup_part_end_attempt(struct backup_part *part, int rc, const struct sw_e
 	}
 	/* Whatever stage of the instant it has not been at, the others must not wait for. */
 	part->asks_for_instant = false;
+	backup_part_leave_commit(part);
 	backup_part_reach(part, STEP_LEFT_INSTANT);
 }

@@ -45,6 +45,8 @@ struct backup_run {
 	size_t n_parts;
 	uint64_t nonce;
 	_Atomic unsigned n_updating;
+	/* For each attempt: the first part that needs one makes it (backup_part_join_commit). */
+	struct joint_commit *_Atomic commits[RUN_ATTEMPTS_MAX];
 	/* Only the loop uses these. */
 	size_t n_jobs;
 	bool is_closed;
@@ -73,6 +75,13 @@ unsigned backup_run_stage(const struct backup_part *part, enum run_step step);
 void backup_part_reach(struct backup_part *part, enum run_step step);
 /** Whether the present parts' primaries are on more than one node. */
 bool backup_run_spans_nodes(const struct backup_run *run);
+
+/**
+ * The mirrors may also be a project's standbys. This has the part's next update committed only
+ * together with the others of those, if it asks for the instant. A retry is committed alone.
+ */
+void backup_part_join_commit(struct backup_part *part);
+void backup_part_leave_commit(struct backup_part *part);
 
 /* receive.c calls these, for each attempt at an update. */
 void backup_part_ask_for_instant(const struct backup_part *part, Pb__UpdatePart *request);

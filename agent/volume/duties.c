@@ -7,6 +7,7 @@
 #include "agent/volume/pace.h"
 #include "agent/volume/room.h"
 #include "agent/volume/serials.h"
+#include "agent/volume/standby_run.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/id.h"
@@ -347,6 +348,14 @@ static bool has_step_to_do(const struct duty *duty, bool has_source)
 	return group_target_id(g) == node_id && has_source;
 }
 
+/* The jobs that are in a run already would keep their turns until this one has come. */
+static bool may_update_standby(const struct duty *duty)
+{
+	if (standby_run_summons(duty->duties, duty->current->group->id))
+		return true;
+	return sw_mono_ms() >= duty->update_due_ms && has_room_for(duty->duties, JOB_STANDBY);
+}
+
 static void start_next_job(struct duty *duty)
 {
 	const struct duties *d = duty->duties;
@@ -378,7 +387,7 @@ static void start_next_job(struct duty *duty)
 		start_job(duty, JOB_BACKUP);
 	} else if (((can_update && mirror != NULL && mirror->is_standby) ||
 		    (group_sync(g)->standby_id == self_id(d) && duty->current->n_images > 0)) &&
-		   sw_mono_ms() >= duty->update_due_ms && has_room_for(d, JOB_STANDBY)) {
+		   may_update_standby(duty)) {
 		start_job(duty, JOB_STANDBY);
 	}
 }
@@ -597,6 +606,7 @@ struct duties *duties_new(const struct duties_env *env)
 				    sw_asprintf("%s/volume-disks", env->state_dir)};
 	halves_init(d);
 	sw_list_init(&d->senders);
+	sw_list_init(&d->standby_runs);
 	sw_timer_init(&d->timer, env->loop, NULL, duties_on_tick);
 	pause_thaw_leftovers(d);
 	room_fill_reserve(env->state_dir);

@@ -55,6 +55,8 @@ struct duties {
 	unsigned n_jobs[N_JOB_KINDS], n_restic_calls, n_unpacking; /* that are under way */
 	struct backup_run *run;    /* its jobs count as one; NULL unless a backup is under way */
 	const struct pause *pause; /* there is one at a time, or NULL */
+	struct sw_list standby_runs;
+	struct standby_run *_Atomic freezing_run; /* on any thread: see take_turn_to_freeze */
 };
 
 /** What a duty's worker does. The worker has all of it to itself, except the atomic members. */
@@ -67,8 +69,10 @@ struct job {
 	char **members_in_use; /* of all the node's groups, which are not orphans */
 	Pb__VolumeReport *report;
 	_Atomic uint64_t n_bytes;
-	_Atomic int activity;     /* a Pb__VolumeActivity */
-	struct backup_part *part; /* for JOB_BACKUP */
+	_Atomic int activity;              /* a Pb__VolumeActivity */
+	struct backup_part *part;          /* for JOB_BACKUP */
+	struct standby_part *standby_part; /* during an update of a project's standbys */
+	struct joint_commit *joint_commit; /* during an update that counts only with others */
 	uint64_t update_due_ms; /* like the duty's, for a backup that updates the standby itself */
 	uint64_t rereading_ms;  /* for JOB_HEAD_START: what the source must read again next time */
 	bool awaits_disk;       /* settling has ended at PLAN_AWAIT_DISK */
@@ -122,6 +126,8 @@ void settle_describe_mirror(struct job *job);
 /** Brings the mirror, or the data of a restore, up to date. Retries for `patience_ms`. */
 int receive_update(struct job *job, struct worker *w, uint64_t patience_ms,
 		   struct sw_error *err) SW_MUST_CHECK;
+/** Likewise, but tries only once. */
+int receive_once(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 /** Finishes an update that was received whole, and discards any other. */
 int receive_recover(struct job *job, struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 

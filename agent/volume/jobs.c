@@ -2,6 +2,7 @@
 #include "agent/volume/holdings.h"
 #include "agent/volume/internal.h"
 #include "agent/volume/room.h"
+#include "agent/volume/standby_run.h"
 #include "base/str.h"
 
 enum { COPYING_PATIENCE_MS = 60000, CLOSING_PATIENCE_MS = 10000, STANDBY_PATIENCE_MS = 2000 };
@@ -131,7 +132,7 @@ int job_update_standby(struct job *job, struct worker *w, struct sw_error *err)
 	if (group_sync(job->duty->group)->standby_id == job->node_id)
 		rc = fetch_images(job, w, err);
 	else
-		rc = receive_update(job, w, STANDBY_PATIENCE_MS, err);
+		rc = standby_run_update(job, w, STANDBY_PATIENCE_MS, err);
 	msg_set_str(&job->report->error, rc != 0 ? err->msg : "");
 	settle_describe_mirror(job);
 	return rc;

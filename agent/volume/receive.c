@@ -5,8 +5,10 @@
  */
 #include "agent/volume/backup_run.h"
 #include "agent/volume/internal.h"
+#include "agent/volume/joint_commit.h"
 #include "agent/volume/rounds.h"
 #include "agent/volume/serials.h"
+#include "agent/volume/standby_run.h"
 #include "base/clock.h"
 #include "base/dir.h"
 #include "base/fs.h"
@@ -91,6 +93,20 @@ static int distrust_mirrors(const struct job *job, struct sw_error *err)
 	return rc;
 }
 
+/* Without a decision only the record goes, and so the caller discards the rounds. */
+static int finish_joint_commit(struct job *job, struct worker *w, const Pb__UpdateCommit *commit,
+			       const char *path, struct sw_error *err)
+{
+	const struct copies *c = &job->duties->copies;
+	bool counts = false;
+	int rc = joint_commit_read_decision(c, commit->joint_id, &counts, err);
+
+	if (rc == 0 && counts)
+		rc = apply_commit(job, w, commit, err);
+	rc = rc ?: copies_remove_file(path, err);
+	return rc ?: joint_commit_tidy(c, commit->joint_id, err);
+}
+
 static int finish_commit(struct job *job, struct worker *w, struct sw_error *err)
 {
 	sw_autofree char *path =
@@ -105,6 +121,8 @@ static int finish_commit(struct job *job, struct worker *w, struct sw_error *err
 		return sw_fail(err, rc, "%s", why.msg);
 	if (commit == NULL)
 		return 0;
+	if (commit->joint_id != 0)
+		return finish_joint_commit(job, w, commit, path, err);
 	return apply_commit(job, w, commit, err) ?: copies_remove_file(path, err);
 }
 
@@ -339,9 +357,11 @@ static int commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error 
 	const Pb__VolumeGroup *g = r->group;
 	sw_autofree char *path = copies_group_path(&r->job->duties->copies, g->id, "commit");
 	sw_automsg Pb__UpdateCommit *record = msg_new(&pb__update_commit__descriptor);
-	bool needs_record = false;
+	struct joint_commit *joint = r->job->joint_commit;
+	bool needs_record = joint != NULL;
 	int rc = 0;
 
+	record->joint_id = joint != NULL ? joint->id : 0;
 	for (size_t i = 0; i < g->n_members; i++) {
 		Pb__CopyState *state = r->sinks[i].state;
 
@@ -349,6 +369,7 @@ static int commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error 
 		state->epoch = g->members[i]->epoch;
 		state->instant_ms = r->is_early ? 0 : end->instant_ms;
 		state->update_id = end->id;
+		state->joint_id = record->joint_id;
 		state->transition = r->is_early ? 0 : g->transition;
 		state->digest = end->digests[i];
 		state->serial = i < end->n_serials ? end->serials[i] : 0;
@@ -362,8 +383,11 @@ static int commit(struct receiver *r, const Pb__UpdateEnd *end, struct sw_error 
 		r->job->report->pause_ms = end->pause_ms;
 	}
 	if (needs_record)
-		rc = copies_write_message(path, &record->base, err)
-			     ?: receive_recover(r->job, r->worker, err);
+		rc = copies_write_message(path, &record->base, err);
+	if (rc == 0 && joint != NULL)
+		rc = joint_commit_vote(joint, &r->job->duties->copies, r->worker, err);
+	if (rc == 0 && needs_record)
+		rc = receive_recover(r->job, r->worker, err);
 	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
 		sw_automsg Pb__CopyState *applied = NULL;
 
@@ -453,7 +477,9 @@ static int fetch(struct receiver *r, struct sw_error *err)
 	request->takes_live_rounds = r->may_hold;
 	request->wants_forecast = true;
 	request->is_retry = is_retry(r);
-	if (r->job->part != NULL)
+	if (r->job->standby_part != NULL)
+		standby_part_ask_for_instant(r->job->standby_part, request);
+	else if (r->job->part != NULL)
 		backup_part_ask_for_instant(r->job->part, request);
 	if (r->job->source_address == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "there is no node to copy from");
@@ -466,6 +492,9 @@ static int fetch(struct receiver *r, struct sw_error *err)
 		if (part->member >= g->n_members)
 			rc = sw_fail(err, SW_ECORRUPT,
 				     "the update names a volume that is not in the group");
+		else if (part->stage != PB__INSTANT_STAGE__STAGE_NONE &&
+			 r->job->standby_part != NULL)
+			rc = standby_part_answer(r->job->standby_part, r->worker, part->stage, err);
 		else if (part->stage != PB__INSTANT_STAGE__STAGE_NONE && r->job->part != NULL)
 			rc = backup_part_answer(r->job->part, r->worker, part->stage, err);
 		else if (part->forecast_ms != 0 && r->is_early)
@@ -478,15 +507,17 @@ static int fetch(struct receiver *r, struct sw_error *err)
 			rc = (sink->fd < 0 ? begin_round(sink, err) : 0) ?: write_data(r, sink, part->data, err) ?: (part->is_last ? end_round(r, sink, err) : 0);
 	}
 	worker_hang_up(r->worker);
+	if (rc == 0 && r->job->standby_part != NULL)
+		rc = standby_part_check_end(part->end, err);
 	if ((rc = rc ?: prepare_commit(r, part->end, err)) != 0)
 		return rc;
-	if (r->job->part != NULL)
+	if (r->job->part != NULL && r->job->standby_part == NULL)
 		backup_part_note_end(r->job->part, part->end);
 	return r->may_hold && part->end->instant_ms <= 0 ? hold(r, part->end, err)
 							 : commit(r, part->end, err);
 }
 
-static int try_update(struct job *job, struct worker *w, struct sw_error *err)
+int receive_once(struct job *job, struct worker *w, struct sw_error *err)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
 	struct receiver r = {job,
@@ -527,7 +558,7 @@ int receive_update(struct job *job, struct worker *w, uint64_t patience_ms, stru
 	uint64_t deadline_ms = 0;
 	int rc;
 
-	for (uint64_t n_before = 0; (rc = try_update(job, w, err)) == SW_EUNAVAIL;
+	for (uint64_t n_before = 0; (rc = receive_once(job, w, err)) == SW_EUNAVAIL;
 	     n_before = job->n_bytes) {
 		/* An attempt that got somewhere renews the patience, since the next one goes on from there. */
 		if (deadline_ms == 0 ||

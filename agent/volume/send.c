@@ -16,6 +16,7 @@
 #include "base/id.h"
 #include "base/rand.h"
 #include "base/str.h"
+#include "proto/project_standby.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -27,7 +28,7 @@ enum {
 	SMALL_ROUND_BYTES = 1 << 20,
 	SPOOL_WANTED_BYTES = 1 << 30, /* with less room on disk, memory may be the better place */
 	SENDERS_MAX = 64,
-	SENDERS_PER_NODE_MAX = 16,
+	SENDERS_PER_NODE_MAX = PROJECT_STANDBY_GROUPS_MAX,
 	CATCH_UP_AFTER_MS = 1000, /* of waiting for the other groups of a project */
 	DUTY_WAIT_MS = 10000, /* the receiver may have heard from the managers before this node */
 };
@@ -65,12 +66,16 @@ struct sender {
 
 /* ---- on the loop ---- */
 
-/* Only a manager runs restic. Each group has been authorized by itself before it takes its seat. */
+/*
+ * An instant is for a manager, which runs restic, or for a project's standby. Each group has been
+ * authorized by itself before it takes its seat.
+ */
 static void take_seat(struct sender *s)
 {
 	struct joint_pause *shared = NULL;
+	bool may_ask = s->is_peer_manager || group_has_project_standby_on(s->group, s->peer_id);
 
-	if (s->request->run == 0 || !s->is_peer_manager || s->is_restore)
+	if (s->request->run == 0 || !may_ask || s->is_restore)
 		return;
 	sw_list_each (l, &s->duties->senders) {
 		const struct sender *other = sw_list_entry(l, struct sender, link);

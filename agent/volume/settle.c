@@ -187,9 +187,11 @@ static void remove_leftovers(const struct job *job)
 void settle_describe_mirror(struct job *job)
 {
 	const Pb__VolumeGroup *g = job->duty->group;
+	const Pb__GroupMirror *entry = group_find_mirror(g, job->node_id);
 	sw_autofree int64_t *instants_ms = sw_new_n(int64_t, g->n_members);
 	Pb__VolumeReport *report = job->report;
 
+	report->joint_id = 0;
 	msg_set_str(&report->damage, "");
 	while (report->n_set_aside > 0)
 		free(report->set_aside[--report->n_set_aside]);
@@ -204,6 +206,8 @@ void settle_describe_mirror(struct job *job)
 			continue;
 		if (state->lineage == g->members[i]->lineage)
 			instants_ms[i] = state->instant_ms;
+		if (instants_ms[i] != 0 && !group_mirror_lacks(entry, g->members[i]->name))
+			report->joint_id = state->joint_id;
 		serials_add_position(state, &report->positions, &report->n_positions);
 		if (*state->damage != 0)
 			aside_report_damage(job, state);
