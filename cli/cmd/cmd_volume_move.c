@@ -138,6 +138,13 @@ static int await_data(struct cli *cli, const Pb__VolumeReply *started, Pb__Volum
 	return err->code;
 }
 
+int volume_await_data(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)
+{
+	sw_automsg Pb__VolumeStatusReply *in_place = NULL;
+
+	return await_data(cli, started, &in_place, err);
+}
+
 static int await_users(struct cli *cli, const Pb__VolumeGroup *g, struct sw_error *err)
 {
 	sw_autostrv char **names = NULL;

@@ -12,6 +12,9 @@ int volume_note_routes(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 /** Shows the progress of a move, a promotion or a restore, and then waits for its services. */
 int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started,
 			    struct sw_error *err) SW_MUST_CHECK;
+/** Likewise, but returns as soon as the data is in place. */
+int volume_await_data(struct cli *cli, const Pb__VolumeReply *started,
+		      struct sw_error *err) SW_MUST_CHECK;
 /** Frees *status, waits briefly, and asks for the group. Waits for a new leader if necessary. */
 int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **status,
 		struct sw_error *err) SW_MUST_CHECK;

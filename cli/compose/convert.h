@@ -116,8 +116,8 @@ void convert_pre_start_hooks(struct converter *c);
 /** Converts the keys for backups and standbys in `owner`, for the mounts of `source`. */
 void convert_volume_policy(struct converter *c, const struct yaml_node *owner, const char *source,
 			   const struct compose_path *path);
-/** Converts `x-swarm-backup` at the top of the file. */
-void convert_default_backup(struct converter *c);
+/** Converts `x-swarm-backup` and `x-swarm-standby`, at the top of the file. */
+void convert_default_policy(struct converter *c);
 /** Converts `x-http`. Convert the ports first. */
 void convert_http(struct converter *c, Pb__ServiceSpec *out, const struct yaml_node *service,
 		  const struct compose_path *path);

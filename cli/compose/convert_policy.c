@@ -130,16 +130,13 @@ void convert_volume_policy(struct converter *c, const struct yaml_node *owner, c
 	msg_add(&c->spec->volume_policies, &c->spec->n_volume_policies, take_ptr(&p));
 }
 
-void convert_default_backup(struct converter *c)
+static void convert_project_backup(struct converter *c, Pb__VolumePolicy *p)
 {
 	const struct compose_path path = {NULL, "x-swarm-backup", 0};
 	const struct yaml_node *backup = yaml_get(c->root, path.key);
-	Pb__VolumePolicy *p;
 
 	if (backup == NULL)
 		return;
-	p = msg_new(&pb__volume_policy__descriptor);
-	p->is_default = true;
 	p->backup = convert_backup(c, backup, &path);
 	const char *instant = yaml_get_text(backup, "instant") ?: "project";
 
@@ -148,5 +145,32 @@ void convert_default_backup(struct converter *c)
 		converter_report_error(c, yaml_get(backup, "instant"), &path, "instant",
 				       "expected project or node");
 	p->max_pause_ms = convert_period(c, backup, "max_pause", 0, &path);
-	msg_add(&c->spec->volume_policies, &c->spec->n_volume_policies, p);
+}
+
+static void convert_project_standby(struct converter *c, Pb__VolumePolicy *p)
+{
+	const struct compose_path path = {NULL, "x-swarm-standby", 0};
+	const struct yaml_node *standby = yaml_get(c->root, path.key);
+
+	if (standby == NULL)
+		return;
+	uint64_t max_pause_ms = convert_period(c, standby, "max_pause", p->max_pause_ms, &path);
+
+	if (p->max_pause_ms != 0 && max_pause_ms != p->max_pause_ms)
+		converter_report_error(c, yaml_get(standby, "max_pause"), &path, "max_pause",
+				       "x-swarm-backup has another max_pause, and one limit holds "
+				       "for both: keep one of them");
+	p->max_pause_ms = max_pause_ms;
+	p->standby_every_ms = convert_period(c, standby, "every", DEFAULT_STANDBY_EVERY_MS, &path);
+}
+
+void convert_default_policy(struct converter *c)
+{
+	sw_automsg Pb__VolumePolicy *p = msg_new(&pb__volume_policy__descriptor);
+
+	p->is_default = true;
+	convert_project_backup(c, p);
+	convert_project_standby(c, p);
+	if (p->backup != NULL || p->standby_every_ms != 0)
+		msg_add(&c->spec->volume_policies, &c->spec->n_volume_policies, take_ptr(&p));
 }

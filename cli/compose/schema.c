@@ -164,6 +164,11 @@ SECTION(project_backup, "x-swarm-backup",
 	{"instant", TYPE_TEXT, NOTE("project (the default), or node for an instant on each node")},
 	{"max_pause", TYPE_DURATION, NOTE("the x-max-pause of all data that has none")});
 
+SECTION(project_standby, "x-swarm-standby",
+	{"every", TYPE_DURATION, NOTE("the time between copies (default 1m)")},
+	{"max_pause", TYPE_DURATION, NOTE("the x-max-pause of all data that has none")},
+	{"sync", TYPE_BOOL, REFUSE("a synchronous standby is set for a volume, with x-standby")});
+
 SECTION(standby, "x-standby",
 	{"every", TYPE_DURATION, NOTE("the time between copies (default 1m); not with sync")},
 	{"promote", TYPE_TEXT, NOTE("always auto with sync, and manual without")},
@@ -393,6 +398,8 @@ static const struct schema_key top_keys[] = {
 	{"models", TYPE_ANY, REFUSE(NO_MODELS)},
 	{"x-swarm-backup", TYPE_OBJECT, SUBSECTION(project_backup),
 	 NOTE("extension: backs up all of the project's data")},
+	{"x-swarm-standby", TYPE_OBJECT, SUBSECTION(project_standby),
+	 NOTE("extension: keeps a copy of all of the project's data on another node")},
 	{"x-swarm-risks", TYPE_TEXT, NORMALIZE(normalize_risks), NULLABLE,
 	 NOTE("extension: \"refuse\" stops a deploy with risks that nobody has agreed to")},
 };

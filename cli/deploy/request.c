@@ -95,6 +95,7 @@ static struct deploy_request make_unmerged(const struct deploy *d)
 	m->unselected = d->project->omitted_services;
 	m->n_unselected = sw_strv_len(m->unselected);
 	m->prune = wishes->prunes;
+	m->knows_project_standby = true;
 	m->rerun_finished = wishes->reruns_finished;
 	m->dry_run = wishes->is_dry_run;
 	m->no_start = wishes->no_start;

@@ -97,6 +97,7 @@ static const struct command_traits {
 	{"service rm", EFFECT_DESTROYS},
 	/* A stack's file does not say that it is the folder's project, which it would replace. */
 	{"stack deploy", EFFECT_DESTROYS, .takes_new_names = true},
+	{"stack promote", EFFECT_DESTROYS},
 	{"stack restore", EFFECT_DESTROYS},
 	{"stack rm", EFFECT_DESTROYS},
 	{"stack up", EFFECT_DESTROYS, .takes_new_names = true},

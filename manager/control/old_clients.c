@@ -27,7 +27,7 @@ static int check_service(const struct store *s, const Pb__Stack *stack, const Pb
 		       spec->name);
 }
 
-static const Pb__VolumePolicy *find_default_policy(Pb__VolumePolicy *const *policies, size_t n)
+static Pb__VolumePolicy *find_default_policy(Pb__VolumePolicy *const *policies, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (policies[i]->is_default)
@@ -45,6 +45,24 @@ static void keep_project_backups(const Pb__Stack *stack, Pb__StackSpec *spec)
 		msg_add(&spec->volume_policies, &spec->n_volume_policies, msg_clone(&policy->base));
 }
 
+/* Such a client refuses a max_pause in x-swarm-backup, so the file can have it only in the other key. */
+static void keep_project_standby(const Pb__Stack *stack, Pb__StackSpec *spec)
+{
+	const Pb__VolumePolicy *old =
+		find_default_policy(stack->volume_policies, stack->n_volume_policies);
+	Pb__VolumePolicy *new = find_default_policy(spec->volume_policies, spec->n_volume_policies);
+
+	if (old == NULL || old->standby_every_ms == 0 || (new != NULL &&new->standby_every_ms != 0))
+		return;
+	if (new == NULL) {
+		new = msg_new(&pb__volume_policy__descriptor);
+		new->is_default = true;
+		msg_add(&spec->volume_policies, &spec->n_volume_policies, new);
+	}
+	new->standby_every_ms = old->standby_every_ms;
+	new->max_pause_ms = new->max_pause_ms ?: old->max_pause_ms;
+}
+
 int old_client_complete_deploy(const struct store *s, Pb__StackApplyRequest *r,
 			       struct sw_error *err)
 {
@@ -53,11 +71,14 @@ int old_client_complete_deploy(const struct store *s, Pb__StackApplyRequest *r,
 	bool is_from_old_client = r->intent == NULL && r->risk_terms == NULL &&
 				  store_has_feature(s, FEATURE_DEPLOY_INTENTS);
 
-	if (!is_from_old_client || stack == NULL)
+	if (stack == NULL)
 		return 0;
-	for (size_t i = 0; i < r->spec->n_services; i++)
+	for (size_t i = 0; is_from_old_client && i < r->spec->n_services; i++)
 		if (check_service(s, stack, r->spec->services[i], err) != 0)
 			return err->code;
-	keep_project_backups(stack, r->spec);
+	if (is_from_old_client)
+		keep_project_backups(stack, r->spec);
+	if (!r->knows_project_standby)
+		keep_project_standby(stack, r->spec);
 	return 0;
 }

@@ -1,6 +1,7 @@
 /**
  * A swarmctl before release 0.5 takes the keys that came with 0.5 for somebody else's extensions, and
- * leaves them out without a word. So its deploy does not mean that the files have dropped them.
+ * leaves them out without a word. So its deploy does not mean that the files have dropped them. One of
+ * release 0.5 does the same with x-swarm-standby.
  */
 #pragma once
 
@@ -8,8 +9,8 @@
 #include "proto/control.pb-c.h"
 
 /**
- * For a request from such a client, adds the stack's x-swarm-backup to r->spec. Refuses the deploy of
- * a service with secret variables, because the request also lacks the secrets that they come from.
+ * For a request from such a client, adds the project's keys that it lacks to r->spec. Refuses the deploy
+ * of a service with secret variables, because the request also lacks the secrets that they come from.
  */
 int old_client_complete_deploy(const struct store *s, Pb__StackApplyRequest *r,
 			       struct sw_error *err) SW_MUST_CHECK;

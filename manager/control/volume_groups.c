@@ -5,6 +5,7 @@
 #include "manager/control/take_over.h"
 #include "manager/control/visible.h"
 #include "manager/volumes/project_backup.h"
+#include "manager/volumes/project_promotion.h"
 #include "manager/volumes/project_restore.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
@@ -69,8 +70,11 @@ int ctl_tx_for_stack_backup(struct control *c, struct store_tx *tx, const Protob
 int ctl_tx_for_stack_promote(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
-	(void)c, (void)tx, (void)m, (void)reply;
-	return sw_fail(err, SW_EPRECOND, "promote each volume: swarmctl volume promote");
+	const Pb__StackPromoteRequest *r = (const Pb__StackPromoteRequest *)m;
+
+	(void)c;
+	return ctl_check_name("stack", r->stack, err)
+		       ?: project_promote(tx, r, (Pb__StackPromoteReply *)reply, err);
 }
 
 /*

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/store/features.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
@@ -109,13 +110,18 @@ static int check_users(const struct sw_strmap *sources, const Pb__VolumePolicy *
 	return 0;
 }
 
+static bool is_period_in_range(const Pb__VolumePolicy *p)
+{
+	return p->standby_every_ms == 0 || (p->standby_every_ms >= STANDBY_EVERY_MIN_MS &&
+					    p->standby_every_ms <= STANDBY_EVERY_MAX_MS);
+}
+
 static int check_policy(const struct control *c, const struct sw_strmap *sources,
 			const Pb__VolumePolicy *p, struct sw_error *err)
 {
 	if (p->max_pause_ms > PAUSE_MAX_MS)
 		return sw_fail(err, SW_EINVAL, "x-max-pause: expected at most 10m");
-	if (p->standby_every_ms != 0 && (p->standby_every_ms < STANDBY_EVERY_MIN_MS ||
-					 p->standby_every_ms > STANDBY_EVERY_MAX_MS))
+	if (!is_period_in_range(p))
 		return sw_fail(err, SW_EINVAL, "x-standby.every: expected 1s to 168h");
 	if (p->sync_size != 0 && (p->sync_size < SYNC_SIZE_MIN || p->sync_size > SYNC_SIZE_MAX))
 		return sw_fail(err, SW_EINVAL, "x-standby.size: expected %lluM to %lluG",
@@ -132,11 +138,25 @@ static int check_policy(const struct control *c, const struct sw_strmap *sources
 static int check_default_policy(const struct control *c, const Pb__VolumePolicy *p,
 				struct sw_error *err)
 {
-	if (p->backup == NULL || *p->source != 0 || (p->standby_every_ms | p->sync_size) != 0)
-		return sw_fail(err, SW_EINVAL, "expected a backup, and nothing else");
+	const char *key = p->standby_every_ms != 0 ? "x-swarm-standby" : "x-swarm-backup";
+
+	if ((p->backup == NULL && p->standby_every_ms == 0) || *p->source != 0 || p->sync_size != 0)
+		return sw_fail(err, SW_EINVAL,
+			       "%s: expected a backup or a periodic standby, and nothing else",
+			       key);
 	if (p->max_pause_ms > PAUSE_MAX_MS)
-		return sw_fail(err, SW_EINVAL, "max_pause: expected at most 10m");
-	return check_backup_policy(c, p->backup, err);
+		return sw_fail(err, SW_EINVAL, "the project's max_pause: expected at most 10m");
+	/* These are old fields with a new meaning, so the store's own check would let them pass. */
+	if ((p->standby_every_ms | p->max_pause_ms) != 0 &&
+	    store_require_feature(c->env.store, FEATURE_PROJECT_STANDBYS,
+				  p->standby_every_ms != 0 ? key : "a project's max_pause",
+				  err) != 0)
+		return err->code;
+	if (!is_period_in_range(p))
+		return sw_fail(err, SW_EINVAL, "x-swarm-standby.every: expected 1s to 168h");
+	if (p->backup != NULL && check_backup_policy(c, p->backup, err) != 0)
+		return sw_wrap(err, "x-swarm-backup");
+	return 0;
 }
 
 char *ctl_describe_scattered_data(const struct sw_strmap *sources, const Pb__ServiceSpec *s,
@@ -148,7 +168,7 @@ char *ctl_describe_scattered_data(const struct sw_strmap *sources, const Pb__Ser
 	    (m->project != NULL ? m->project->is_file : m->type != PB__MOUNT_TYPE__MOUNT_VOLUME) ||
 	    check_users(sources, &(Pb__VolumePolicy){.source = m->source}, &why) == 0)
 		return NULL;
-	return sw_asprintf("x-swarm-backup can't cover %s of %s: %s", m->target, s->name, why.msg);
+	return sw_asprintf("can't cover %s of %s: %s", m->target, s->name, why.msg);
 }
 
 static int check_policies(const struct control *c, const Pb__StackSpec *spec,
@@ -160,7 +180,7 @@ static int check_policies(const struct control *c, const Pb__StackSpec *spec,
 
 		if (spec->volume_policies[i]->is_default) {
 			if (check_default_policy(c, spec->volume_policies[i], err) != 0)
-				return sw_wrap(err, "x-swarm-backup");
+				return err->code;
 			continue;
 		}
 		if (check_policy(c, sources, spec->volume_policies[i], err) != 0)

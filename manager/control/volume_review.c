@@ -97,7 +97,12 @@ static struct cover find_cover(struct view *v, const Pb__Service *s)
 	for (size_t i = 0; i < all.n; i++)
 		if (!all.members[i].service->one_off)
 			add_policies_of(&c, v, all.members[i].service);
-	c.backup = c.backup ?: members_default_policy(v->stack);
+	const Pb__VolumePolicy *defaults = members_default_policy(v->stack);
+
+	if (c.backup == NULL && defaults != NULL && defaults->backup != NULL)
+		c.backup = defaults;
+	if (c.standby == NULL && defaults != NULL && defaults->standby_every_ms != 0)
+		c.standby = defaults;
 	for (size_t i = 0; i < all.n; i++)
 		free(ordered_map_set(&v->covers, ordered_map_id_key(all.members[i].service->id),
 				     sw_memdup(&c, sizeof c)));
@@ -162,6 +167,13 @@ static void warn_about_left_out(const struct view *v, const Pb__Service *s, cons
 					       name));
 }
 
+static const char *name_missing_key(const struct cover *old, bool ends_backups)
+{
+	if (ends_backups)
+		return "x-backup or x-swarm-backup";
+	return old->standby->is_default ? "x-swarm-standby" : "x-standby";
+}
+
 static void add_ending(struct view *before, bool ends_backups, bool ends_standby, const char *name)
 {
 	sw_autofree char *phrase =
@@ -190,7 +202,7 @@ static bool warn_about_new_source(struct view *before, const Pb__Service *s, con
 	add_warning(reply, sw_asprintf("the data of %s had %s, but %s, which it now mounts, has "
 				       "none: to change that, deploy a file that has %s",
 				       s->spec->name, ends_backups ? "backups" : "a standby", name,
-				       ends_backups ? "x-backup or x-swarm-backup" : "x-standby"));
+				       name_missing_key(&old, ends_backups)));
 	return true;
 }
 
@@ -227,11 +239,10 @@ static void warn_about_endings(struct view *before, const Pb__Service *s, const 
 		if (!ends_backups && !ends_standby)
 			continue;
 		add_ending(before, ends_backups, ends_standby, name);
-		add_warning(reply,
-			    sw_asprintf("this ends the %s of %s: to undo that, deploy a "
-					"file that has %s",
-					describe_keys(ends_backups, ends_standby), name,
-					ends_backups ? "x-backup or x-swarm-backup" : "x-standby"));
+		add_warning(reply, sw_asprintf("this ends the %s of %s: to undo that, deploy a "
+					       "file that has %s",
+					       describe_keys(ends_backups, ends_standby), name,
+					       name_missing_key(&old, ends_backups)));
 	}
 }
 
@@ -286,13 +297,16 @@ static int review_service(struct view *before, struct view *after, const Pb__Ser
 }
 
 static void warn_about_scattered_data(const struct sw_strmap *sources, const Pb__ServiceSpec *s,
-				      Pb__StackApplyReply *reply)
+				      const Pb__VolumePolicy *defaults, Pb__StackApplyReply *reply)
 {
+	const char *key = defaults->backup != NULL ? "x-swarm-backup" : "x-swarm-standby";
+
 	for (size_t i = 0; i < s->task->container->n_mounts; i++) {
-		char *text = ctl_describe_scattered_data(sources, s, s->task->container->mounts[i]);
+		sw_autofree char *text =
+			ctl_describe_scattered_data(sources, s, s->task->container->mounts[i]);
 
 		if (text != NULL)
-			add_warning(reply, text);
+			add_warning(reply, sw_asprintf("%s %s", key, text));
 	}
 }
 
@@ -321,7 +335,8 @@ int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, u
 		uint64_t id;
 
 		if (members_default_policy(stack) != NULL)
-			warn_about_scattered_data(&sources, spec->services[i], reply);
+			warn_about_scattered_data(&sources, spec->services[i],
+						  members_default_policy(stack), reply);
 		if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, spec->services[i]->name, &id) == 0)
 			rc = review_service(&before, &after,
 					    store_tx_get(tx, PB__KIND__KIND_SERVICE, id), reply,

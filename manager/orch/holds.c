@@ -16,7 +16,8 @@ static bool is_held_for_restore(struct service_view *v)
 	const Pb__VolumeGroup *g =
 		store_tx_get(v->tx, PB__KIND__KIND_VOLUME_GROUP, v->service->held_by_group_id);
 
-	if (g != NULL && group_is_restoring(g)) {
+	if (g != NULL && g->state != PB__GROUP_STATE__GROUP_STEADY &&
+	    g->operation->n_joint_ids > 0) {
 		service_view_wake_at(v, (v->now_ms / RECHECK_MS + 1) * RECHECK_MS);
 		return true;
 	}

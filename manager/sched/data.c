@@ -371,6 +371,10 @@ static void suggest_promotion(const struct home_node *h, struct sw_buf *b)
 			    "If its standby does not take over, \"swarmctl status\" says why. To "
 			    "go on from it anyway, run: %s. ",
 			    promote);
+	else if (h->can_promote && *group_policy(g)->standby_project != 0)
+		sw_buf_addf(b,
+			    "To go on from the project's standby, run: swarmctl stack promote %s. ",
+			    g->policy->standby_project);
 	else if (h->can_promote)
 		sw_buf_addf(b, "To go on from %s, run: %s. ",
 			    standby != NULL && standby->instant_ms != 0

@@ -297,7 +297,7 @@ static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t
 	members_gather_group(tx, g, &v.gathering);
 	if (g->n_members > 0)
 		upkeep_reconcile(&v);
-	if (group_is_restoring(g) && g->operation->n_joint_ids > 0)
+	if (g->state != PB__GROUP_STATE__GROUP_STEADY && g->operation->n_joint_ids > 0)
 		joint_restore_reconcile(&v);
 	else if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 		operation_reconcile(&v);

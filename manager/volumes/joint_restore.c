@@ -1,6 +1,7 @@
 /*
  * Takes the groups of a project's restore through their states together. Whichever of them the pass
  * comes to acts for all, in one transaction, so that they all switch to the restored data or none does.
+ * A project's promotion is the same, with the standbys as data that is staged already.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -20,7 +21,8 @@ static struct group_view view_of(const struct group_view *v, Pb__VolumeGroup *g)
 
 static bool is_part(const Pb__VolumeGroup *g, uint64_t operation_id)
 {
-	return g != NULL && group_is_restoring(g) && g->operation->id == operation_id;
+	return g != NULL && g->state != PB__GROUP_STATE__GROUP_STEADY &&
+	       g->operation->id == operation_id;
 }
 
 /* Loads the groups that are still in the operation. Returns why it can't go on, or NULL. */
@@ -44,13 +46,27 @@ static char *load_parts(struct group_view *v, struct row_set *parts)
 	return obstacle;
 }
 
+static bool is_staged(const Pb__VolumeGroup *g)
+{
+	return g->state == PB__GROUP_STATE__GROUP_PROMOTING ||
+	       (g->state == PB__GROUP_STATE__GROUP_COPYING && g->operation->step_is_done);
+}
+
 static bool is_all_staged(const struct row_set *parts)
 {
 	for (size_t i = 0; i < parts->n; i++)
-		if (parts->items[i]->state != PB__GROUP_STATE__GROUP_COPYING ||
-		    !parts->items[i]->operation->step_is_done)
+		if (!is_staged(parts->items[i]))
 			return false;
 	return true;
+}
+
+/* The services that still have their data go on, if the promotion leaves all of that alone. */
+static bool promotes_only_lost_data(const struct group_view *v, const struct row_set *parts)
+{
+	for (size_t i = 0; i < parts->n; i++)
+		if (row_primary_can_serve(v->store, parts->items[i]))
+			return false;
+	return v->g->state == PB__GROUP_STATE__GROUP_PROMOTING && v->g->operation->stopped_ms == 0;
 }
 
 /* ---- stopping the project ---- */
@@ -104,12 +120,15 @@ static void give_up_all(const struct group_view *v, const struct row_set *parts,
 
 static void switch_all(const struct group_view *v, const struct row_set *parts)
 {
+	bool is_restore = group_is_restoring(v->g);
+
 	for (size_t i = 0; i < parts->n; i++) {
 		struct group_view part = view_of(v, parts->items[i]);
 
 		operation_switch_primary(&part);
 	}
-	held_stacks_note_restore(v->tx, v->g->operation->project);
+	if (is_restore)
+		held_stacks_note_restore(v->tx, v->g->operation->project);
 }
 
 static void stop_and_switch(struct group_view *v, const struct row_set *parts)
@@ -152,6 +171,8 @@ void joint_restore_reconcile(struct group_view *v)
 		give_up_all(v, &parts, obstacle);
 	else if (g->state == PB__GROUP_STATE__GROUP_UNPACKING && g->operation->step_is_done)
 		row_set_state(g, PB__GROUP_STATE__GROUP_COPYING, v->now_ms);
+	else if (promotes_only_lost_data(v, &parts))
+		switch_all(v, &parts);
 	else if (g->operation->stopped_ms != 0 || is_all_staged(&parts))
 		stop_and_switch(v, &parts);
 	row_set_save(&parts, v->tx);

@@ -70,7 +70,7 @@ const Pb__VolumePolicy *members_default_policy(const Pb__Stack *stack)
 	return NULL;
 }
 
-/* Returns a stack that mounts the copy and has x-swarm-backup, or NULL. */
+/* Returns a stack that mounts the copy and has a key for all its data, or NULL. */
 static const Pb__Stack *find_stack_with_default(const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	const Pb__Service *s;
@@ -161,6 +161,10 @@ static void add_defaults(const struct store_tx *tx, Pb__VolumePolicy *sum, const
 		sum->backup = msg_clone_of(Pb__BackupPolicy, p->backup);
 		if (store_has_feature(store_tx_get_store(tx), FEATURE_PROJECT_BACKUPS))
 			msg_set_str(&sum->project, stack->name);
+	}
+	if (sum->standby_every_ms == 0 && sum->sync_size == 0 && p->standby_every_ms != 0) {
+		sum->standby_every_ms = p->standby_every_ms;
+		msg_set_str(&sum->standby_project, stack->name);
 	}
 	sum->max_pause_ms = sum->max_pause_ms ?: p->max_pause_ms;
 }

@@ -26,9 +26,11 @@ char *pauses_describe_danger(const Pb__VolumeGroup *g)
 		return NULL;
 	/* Three times the present pause leaves room to grow before this notice returns. */
 	uint64_t advised_s = 3 * expected_ms / 1000 + 1;
+	bool has_project_backup = *group_policy(g)->project != 0;
 	sw_autofree char *setting =
-		*group_policy(g)->project != 0
-			? sw_asprintf("\"max_pause: %" PRIu64 "s\" to x-swarm-backup", advised_s)
+		has_project_backup || *group_policy(g)->standby_project != 0
+			? sw_asprintf("\"max_pause: %" PRIu64 "s\" to %s", advised_s,
+				      has_project_backup ? "x-swarm-backup" : "x-swarm-standby")
 			: sw_asprintf("\"x-max-pause: %" PRIu64 "s\" to the volume", advised_s);
 
 	return sw_asprintf("its tasks are frozen for about %.2f s, and a copy fails if that takes "

@@ -48,7 +48,8 @@ static Pb__ProjectRun *describe_run(const struct store_tx *tx, const char *name,
 	const Pb__VolumePolicy *policy = members_default_policy(stack);
 	Pb__ProjectRun *joint = msg_new(&pb__project_run__descriptor);
 
-	joint->instant_per_node = policy != NULL && policy->backup->instant_per_node;
+	joint->instant_per_node =
+		policy != NULL && policy->backup != NULL && policy->backup->instant_per_node;
 	joint->point = msg_new(&pb__project_point__descriptor);
 	if (store_has_feature(store_tx_get_store(tx), FEATURE_MOUNT_RECORDS))
 		unsaved_mounts_list(tx, name, data, &joint->point->unsaved,

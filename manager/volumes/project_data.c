@@ -281,7 +281,7 @@ static const char *find_usual_target(const struct store_tx *tx, const char *stac
 	const Pb__VolumePolicy *p = members_default_policy(project_find_deployed(tx, stack));
 	const char *other = "";
 
-	if (p != NULL)
+	if (p != NULL && p->backup != NULL)
 		return p->backup->target;
 	sw_autostrv char **names = project_list_data(tx, stack);
 

@@ -34,7 +34,7 @@ char *operation_find_obstacle(struct group_view *v);
 void operation_give_up(struct group_view *v, const char *reason);
 /** Ends the operation by making its target the primary. */
 void operation_switch_primary(struct group_view *v);
-/** Takes the place of operation_reconcile during the restore of a project. */
+/** Takes the place of operation_reconcile during the restore or promotion of a project. */
 void joint_restore_reconcile(struct group_view *v);
 /** Follows the policy: schedules backups, and chooses and drops mirrors. */
 void upkeep_reconcile(struct group_view *v);

@@ -226,6 +226,9 @@ static void record_mirror(Pb__VolumeGroup *g, Pb__GroupMirror *m, const Pb__Volu
 			: r->instant_ms < now_ms                  ? r->instant_ms
 			: m->instant_ms >= r->instant_ms          ? m->instant_ms
 								  : now_ms;
+	/* Only that key implies a format with this field, and a node may report anything. */
+	m->joint_id =
+		m->instant_ms != 0 && *group_policy(g)->standby_project != 0 ? r->joint_id : 0;
 	if (!r->is_settled)
 		return;
 	while (m->n_lacks > 0 && (!r->lacks_members || m->instant_ms == 0))

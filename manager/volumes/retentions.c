@@ -15,7 +15,8 @@ static bool is_policy_of_project(const struct store_tx *tx, const Pb__VolumePoli
 
 	if (stack == NULL)
 		return true;
-	return present != NULL && msg_equal(&present->backup->base, &p->backup->base);
+	return present != NULL && present->backup != NULL &&
+	       msg_equal(&present->backup->base, &p->backup->base);
 }
 
 /* Returns NULL unless the group is backed up to the target. */

@@ -9,6 +9,7 @@
 #include "manager/data/newer_backups.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/pauses.h"
+#include "manager/volumes/project_standby.h"
 #include "manager/volumes/sync_status.h"
 #include "proto/condition/sentences.h"
 #include "proto/condition/task.h"
@@ -40,6 +41,16 @@ static void alert(const struct alert_search *a, const char *member, const char *
 	if (command != NULL)
 		what.command = command;
 	a->fn(a->arg, &what);
+}
+
+/* Promoting one volume of a project would leave the others at another instant. */
+static void alert_to_promote(const struct alert_search *a, const Pb__VolumeGroup *g,
+			     struct volume_alert what)
+{
+	sw_autofree char *command = project_standby_advise(g);
+
+	what.command = command;
+	alert(a, g->members[0]->name, command == NULL ? "promote" : NULL, what);
 }
 
 static int64_t standby_due_ms(const Pb__VolumeGroup *g)
@@ -98,7 +109,10 @@ static void report_late_standby(const struct alert_search *a, const Pb__VolumeGr
 		late.detail = "the volume's node is down";
 	else if (!row_node_is_ready(a->store, standby->node_id))
 		late.detail = "the standby's node is down";
-	alert(a, g->members[0]->name, has_primary ? NULL : "promote", late);
+	if (has_primary)
+		alert(a, g->members[0]->name, NULL, late);
+	else
+		alert_to_promote(a, g, late);
 }
 
 static void check_standby(const struct alert_search *a, const Pb__VolumeGroup *g)
@@ -121,6 +135,16 @@ static void check_standby(const struct alert_search *a, const Pb__VolumeGroup *g
 					    .since_ms = m->since_ms});
 	else
 		report_late_standby(a, g, m);
+}
+
+static void check_project_standby(const struct alert_search *a, const Pb__VolumeGroup *g)
+{
+	sw_autofree char *why = project_standby_explain_split(a->store, a->now_ms, g);
+
+	if (why != NULL)
+		a->fn(a->arg, &(struct volume_alert){PROBLEM_STANDBY_NOT_ONE_INSTANT,
+						     {.project = g->policy->standby_project},
+						     .detail = why});
 }
 
 static const char *find_member_without_backup(const Pb__VolumeGroup *g)
@@ -301,12 +325,15 @@ static void report_unusable_data(const struct alert_search *a, const Pb__VolumeG
 {
 	bool has_standby = group_find_standby(g) != NULL || group_has_complete_half(g);
 	const char *detail = *g->problem != 0 ? g->problem : "the disk of that node has failed";
+	const struct volume_alert unusable = {PROBLEM_VOLUME_UNUSABLE,
+					      {.node = row_node_name(a->store, g->primary_id)},
+					      .detail = detail,
+					      .since_ms = g->updated_ms};
 
-	alert(a, g->members[0]->name, has_standby ? "promote" : NULL,
-	      (struct volume_alert){PROBLEM_VOLUME_UNUSABLE,
-				    {.node = row_node_name(a->store, g->primary_id)},
-				    .detail = detail,
-				    .since_ms = g->updated_ms});
+	if (has_standby)
+		alert_to_promote(a, g, unusable);
+	else
+		alert(a, g->members[0]->name, NULL, unusable);
 }
 
 static void check_group(const struct alert_search *a, const Pb__VolumeGroup *g)
@@ -339,6 +366,7 @@ static void check_group(const struct alert_search *a, const Pb__VolumeGroup *g)
 	if (group_is_synchronous(g))
 		sync_list_alerts(a->store, a->sched, g, a->now_ms, a->fn, a->arg);
 	check_standby(a, g);
+	check_project_standby(a, g);
 	check_backup(a, g);
 	check_pause(a, g);
 	check_coverage(a, g);

@@ -3,6 +3,7 @@
 #include "base/str.h"
 #include "manager/store/features.h"
 #include "manager/volumes/project_backup.h"
+#include "manager/volumes/project_standby.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "proto/node_fault.h"
@@ -44,8 +45,10 @@ static void adopt_policy(struct group_view *v)
 	Pb__VolumeGroup *g = v->g;
 	const Pb__VolumePolicy *p = v->gathering.policy;
 
-	if (!v->gathering.is_mounted)
+	if (!v->gathering.is_mounted) {
+		project_standby_release_if_left(v->tx, g);
 		return;
+	}
 	/* This alone is no new policy: a backup that is due must not be put off by an upgrade. */
 	if (g->policy != NULL && !sw_streq(g->policy->project, p->project))
 		msg_set_str(&g->policy->project, p->project);
@@ -148,15 +151,25 @@ static bool should_replace(struct group_view *v, const Pb__GroupMirror *standby)
 	       members_check_node(v->tx, NULL, v->g, &v->gathering, n, NULL) != 0;
 }
 
+/* Returns 0 if the standby is to stay as it is. */
+static uint64_t find_better_node(struct group_view *v, const Pb__GroupMirror *old)
+{
+	bool is_old_fit = old != NULL && !should_replace(v, old);
+	uint64_t node_id = project_standby_choose_node(v->tx, v->g, is_old_fit);
+
+	if (node_id != 0)
+		return old != NULL && node_id == old->node_id ? 0 : node_id;
+	return is_old_fit ? 0 : members_choose_node(v->tx, NULL, v->g, &v->gathering);
+}
+
 static void choose_standby(struct group_view *v)
 {
 	Pb__VolumeGroup *g = v->g;
 	Pb__GroupMirror *old = (Pb__GroupMirror *)group_find_standby(g), *chosen;
 	bool is_wanted = group_policy(g)->standby_every_ms != 0;
-	uint64_t node_id = 0;
+	uint64_t node_id = is_wanted ? find_better_node(v, old) : 0;
 
-	if (is_wanted && ((old != NULL && !should_replace(v, old)) ||
-			  (node_id = members_choose_node(v->tx, NULL, g, &v->gathering)) == 0))
+	if (is_wanted && node_id == 0)
 		return;
 	if (old != NULL)
 		old->is_standby = false;

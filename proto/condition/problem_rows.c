@@ -258,6 +258,13 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .next_step = "swarmctl node ls",
 		 .cause = "The nodes of the volume and of its standby are both down.",
 		 .remedy = "Bring one of them back, or restore a backup."},
+	[PROBLEM_STANDBY_NOT_ONE_INSTANT] =
+		{"standby-not-one-instant", ABOUT_PROJECT, SEVERITY(NOTICE), KEY_BY_PHRASE,
+		 .title = "{PROJECT} has standbys that are not of one instant", .next_step = "",
+		 .cause = "One instant needs a node that has none of the project's data, and that "
+			  "could run all of its services with data.",
+		 .remedy = "Add a node, loosen the constraints, or move the data together.",
+		 .is_remark = true},
 	[PROBLEM_BACKUP_LATE] =
 		{"backup-late", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "{VOLUME} has had no backup for {AGE}",

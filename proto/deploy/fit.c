@@ -128,6 +128,8 @@ static int check_volume_policy(const Pb__VolumePolicy *p, uint32_t format, struc
 {
 	if (p->sync_size != 0)
 		return format_require(format, FEATURE_SYNC_STANDBYS, "a synchronous standby", err);
+	if (p->is_default && p->standby_every_ms != 0)
+		return format_require(format, FEATURE_PROJECT_STANDBYS, "x-swarm-standby", err);
 	if (p->is_default && p->max_pause_ms != 0)
 		return format_require(format, FEATURE_PROJECT_STANDBYS, "a project's max_pause",
 				      err);

@@ -211,6 +211,7 @@ static void a_backup_command_enters_no_task_that_an_exec_could_not(void **state)
 #define BACKUP(rest)       "backup { target: vault cron: \"0 3 * * *\" " rest " }"
 #define POLICY(name, rest) OWN_VOLUME(name) "volume_policies { source: " name " " rest " } "
 #define DEFAULT(rest)      "volume_policies { is_default: true " BACKUP(rest) " } "
+#define STANDBY(rest)      "volume_policies { is_default: true standby_every_ms: " rest " } "
 #define WITH_D             IN_CONTAINER(DATA("shop_d"))
 #define OTHER_SERVICE(text)                                         \
 	"services { name: shop_other replicas: 1 " LABEL_OF("shop") \
@@ -288,6 +289,15 @@ static const struct widening {
 	{{WITH_D, POLICY("shop_d", BACKUP("") " standby_every_ms: 60000")},
 	 {WITH_D, POLICY("shop_d", BACKUP("") " standby_every_ms: 5000")},
 	 NULL},
+	{{WITH_D, OWN_VOLUME("shop_d") STANDBY("60000")},
+	 {WITH_D, OWN_VOLUME("shop_d") STANDBY("600000")},
+	 "<= 60000"},
+	{{WITH_D, OWN_VOLUME("shop_d") STANDBY("60000")},
+	 {WITH_D, OWN_VOLUME("shop_d") STANDBY("60000 max_pause_ms: 1")},
+	 "x-max-pause"},
+	{{WITH_D, OWN_VOLUME("shop_d") STANDBY("60000")},
+	 {WITH_D, OWN_VOLUME("shop_d") STANDBY("5000")},
+	 NULL},
 	/* One volume gets the other's schedule, by name or by sharing a service with it. */
 	{{WITH_D, POLICY("shop_d", BACKUP("keep_last: 30")) POLICY("shop_e", BACKUP("keep_last: 1"))
 			  OTHER_SERVICE(DATA("shop_e"))},
@@ -332,6 +342,13 @@ static void try_widening(const struct widening *c, bool is_from_0_4, bool is_dow
 {
 	struct world *w = world_with_shop();
 
+	if (strstr(c->given.rest_of_stack, "is_default: true standby_every_ms") != NULL) {
+		struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+		msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 6");
+		commit(w, tx);
+		store_tx_free(tx);
+	}
 	expect_success(w, deploy_as(w, FULL, c->given));
 	if (is_from_0_4)
 		forget_limits(w);

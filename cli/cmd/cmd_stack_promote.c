@@ -1,0 +1,103 @@
+/* `stack promote`. The leader makes the plan, and words it (manager/volumes/project_promotion.c). */
+#include "base/mem.h"
+#include "base/str.h"
+#include "cli/cmd/volume_data.h"
+#include "cli/deploy/wait.h"
+#include "cli/output/two_sets.h"
+#include "proto/msg.h"
+
+#include <stdio.h>
+
+/* Once the promotion has begun, the other choices are gone, so --yes does not list them. */
+static void print_plan(const struct cli *cli, const Pb__StackPromoteReply *plan)
+{
+	for (size_t i = 0; i < plan->n_lines; i++)
+		printf("%s\n", plan->lines[i]);
+	for (size_t i = 0; i < plan->n_doubts; i++)
+		printf("%s\n", plan->doubts[i]);
+	if (cli_flag_is_on(cli, "dry-run") || !cli_flag_is_on(cli, "yes"))
+		choices_print(stdout, "", plan->choices, plan->n_choices);
+	fflush(stdout);
+}
+
+/* The leader describes the plan again if it has changed meanwhile. *ret stays NULL after a dry run. */
+static int confirm_and_begin(struct cli *cli, Pb__StackPromoteReply **ret, struct sw_error *err)
+{
+	enum { PLANS_MAX = 5 };
+	Pb__StackPromoteRequest request = PB__STACK_PROMOTE_REQUEST__INIT;
+
+	request.stack = cli->args[0];
+	request.common_instant = cli_flag_is_on(cli, "common-instant");
+	for (unsigned n_plans = 0; n_plans < PLANS_MAX; n_plans++) {
+		sw_automsg Pb__StackPromoteReply *reply = NULL;
+
+		if (cli_call_rpc(cli, METHOD_StackPromote, &request.base, &reply, err) != 0)
+			return err->code;
+		if (reply->operation_id != 0) {
+			*ret = take_ptr(&reply);
+			return 0;
+		}
+		print_plan(cli, reply);
+		if (cli_flag_is_on(cli, "dry-run"))
+			return 0;
+		if (!cli_confirm(cli, ASK_PROMOTE_STANDBY, "Promote?"))
+			return sw_fail(err, SW_ECANCELED,
+				       "nothing was promoted (--yes skips the question)");
+		request.confirmed_key = reply->key;
+	}
+	return sw_fail(err, SW_EUNAVAIL,
+		       "nothing was promoted, because the plan keeps changing: try again");
+}
+
+static int await_data(struct cli *cli, const Pb__StackPromoteReply *begun, struct sw_error *err)
+{
+	for (size_t i = 0; i < begun->n_data; i++) {
+		const Pb__PromotedData *data = begun->data[i];
+		Pb__VolumeReply started = PB__VOLUME_REPLY__INIT;
+
+		if (*data->to == 0)
+			continue;
+		started.group_id = data->group_id;
+		started.operation_id = begun->operation_id;
+		if (volume_await_data(cli, &started, err) != 0)
+			return err->code;
+		printf("Promoted %s on %s.\n", data->name, data->to);
+	}
+	fflush(stdout);
+	return 0;
+}
+
+static int await_services(struct cli *cli, struct sw_error *err)
+{
+	sw_auto(object_list) struct object_list stacks = {0};
+
+	if (cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, err) != 0)
+		return err->code;
+	cli_waiting(cli)->has_replaced_data = true;
+	for (size_t i = 0; i < stacks.n_items; i++) {
+		const Pb__Stack *stack = (const Pb__Stack *)stacks.items[i];
+
+		if (sw_streq(stack->name, cli->args[0]) && !stack->removing)
+			return wait_until_converged(cli_waiting(cli), stack->id, 0,
+						    /* rollback_requested */ true, err);
+	}
+	return 0;
+}
+
+int cmd_stack_promote(struct cli *cli, struct sw_error *err)
+{
+	sw_automsg Pb__StackPromoteReply *begun = NULL;
+	int rc = volume_check_timeout(cli, err);
+
+	if (rc == 0 && !cli_flag_is_on(cli, "dry-run"))
+		rc = volume_note_routes(cli, err);
+	rc = rc ?: confirm_and_begin(cli, &begun, err);
+	if (rc != 0 || begun == NULL || cli_flag_is_on(cli, "detach"))
+		return rc;
+	if (await_data(cli, begun, err) != 0)
+		return err->code;
+	if (begun->is_deployed)
+		return await_services(cli, err);
+	printf("To start the services, run this in the project's folder: swarmctl up -d\n");
+	return 0;
+}
