@@ -9,50 +9,11 @@ set -uo pipefail
 LAB=${LAB:-instant}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-# shellcheck source=tests/integration/docker/postgres.sh
-. "$integration_dir/docker/postgres.sh"
-. "$repo_dir/deploy/lib/images.sh"
+# shellcheck source=tests/integration/docker/gallery.sh
+. "$integration_dir/docker/gallery.sh"
 n_backups=${1:-2}
-unpack_postgresql || { echo "skipped: PostgreSQL's packages can't be fetched"; exit 77; }
 
-image=$work_dir/image verdicts=$work_dir/outside/verdicts
-make_base_rootfs "$image"
-copy_pg_server "$image"
-install /dev/stdin "$image/bin/server" <<'SH'
-#!/bin/sh -e
-if [ ! -d "$PGDATA" ]; then
-	initdb --no-sync --auth=trust
-	echo 'host all all all trust' >>"$PGDATA/pg_hba.conf"
-	echo 'CREATE TABLE uploads (id int)' | postgres --single postgres
-fi
-exec postgres -c listen_addresses='*'
-SH
-# A row never exists without its file: the file is written first, and deleted last.
-install /dev/stdin "$image/bin/writer" <<'SH'
-#!/bin/sh -e
-rows=$(psql -At -c 'SELECT id FROM uploads ORDER BY id')
-id=0 n_rows=0 n_broken=0
-for id in $rows; do
-	n_rows=$((n_rows + 1))
-	[ -s "/uploads/$id" ] || n_broken=$((n_broken + 1))
-done
-echo "$n_rows rows, $n_broken without a file" >>/outside/verdicts
-rm -f /tmp/queries /tmp/answers # from an earlier start of this container
-mkfifo /tmp/queries /tmp/answers
-psql -qAt -v ON_ERROR_STOP=1 </tmp/queries >/tmp/answers &
-exec 3>/tmp/queries 4</tmp/answers
-query() { echo "$1; SELECT 1;" >&3 && read -r _ <&4; }
-while :; do
-	id=$((id + 1))
-	echo "upload $id" >"/uploads/$id"
-	query "INSERT INTO uploads VALUES ($id)"
-	query "DELETE FROM uploads WHERE id <= $id - 50"
-	rm -f "/uploads/$((id - 50))"
-	usleep 2000
-done
-SH
 mkdir -p "$work_dir/outside" "$work_dir/gallery/uploads" && cd "$work_dir/gallery" || exit
-tar -C "$image" -cf "$work_dir/image.tar" .
 echo secret >"$work_dir/password"
 cat >compose.yml <<YML
 x-swarm-backup: {to: vault, cron: "@yearly", instant: "\${INSTANT:-project}"}
@@ -78,11 +39,6 @@ services:
     deploy: {placement: {constraints: [node.hostname == n3]}}
 volumes: {rows: {}}
 YML
-
-has_written() { [ "$(laptop exec gallery_web ls /uploads | wc -l)" -ge 50 ]; }
-has_verdicts() { [ "$(wc -l <"$verdicts")" = "$1" ]; }
-last_verdict() { tail -n 1 "$verdicts"; }
-lists_uploads() { laptop stack data gallery | grep -q uploads; }
 
 start_lab 3 1
 check "the image is there" ctl n1 image import "$work_dir/image.tar" postgres:lab

@@ -23,6 +23,9 @@ target_link_libraries(volume_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(project_sim project_sim.c project_nodes.c project_runs.c ${volume_sources}
 	${PROJECT_SOURCE_DIR}/agent/volume/stages.c)
 target_link_libraries(project_sim PRIVATE sw_flags sw_leader sw_dispatch)
+add_executable(standby_sim standby_sim.c project_nodes.c standby_runs.c ${volume_sources}
+	${PROJECT_SOURCE_DIR}/agent/volume/ballot.c)
+target_link_libraries(standby_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c failover_drbd.c failover_halves.c
 	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/sync_plan.c)
 target_link_libraries(failover_sim PRIVATE sw_flags sw_leader sw_dispatch)
@@ -63,6 +66,8 @@ sw_simulation(volume 1 30 volume_sim)
 sw_test(sim.project sim project_sim --seeds 1 --from 1 --one-in 41)
 sw_test(sim.project.more seeds project_sim --seeds 3 --from 2 --one-in 41)
 sw_test(sim.project.all slow project_sim --seeds 3 --from 1)
+sw_test(sim.standby sim standby_sim --seeds 4 --from 1)
+sw_test(sim.standby.more seeds standby_sim --seeds 12 --from 5)
 sw_simulation(failover 1 100 failover_sim)
 sw_test(sim.cluster.fresh fresh cluster_sim --seeds 1 --from fresh)
 sw_test(sim.jobs.fresh fresh cluster_sim --scenario jobs --seeds 50 --from fresh)

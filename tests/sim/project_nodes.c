@@ -53,12 +53,26 @@ static void take_step(struct node *n, int volume, enum plan_step step)
 		s->has_data = true;
 		s->data = s->restored.data;
 		s->restored = (struct side){0};
+	} else if (step == PLAN_ADOPT_MIRROR) {
+		REQUIRE(!s->has_data);
+		s->has_data = true;
+		s->data = s->adopted = s->mirror.data;
+		s->mirror = (struct side){0};
 	} else if (step == PLAN_DELETE_RESTORED) {
 		s->restored = (struct side){0};
 	} else {
 		REQUIRE(step == PLAN_DELETE_MIRROR || step == PLAN_KEEP_MIRROR);
 		s->mirror = (struct side){0};
 	}
+}
+
+void node_finish_commit(struct node *n, int volume)
+{
+	struct share *s = &n->shares[volume];
+
+	if (s->prepared.joint_id != 0 && n->has_decided[s->prepared.joint_id])
+		s->mirror = s->prepared;
+	s->prepared = (struct side){0};
 }
 
 /* Takes one step, so that a crash can come between any two. */
@@ -112,6 +126,7 @@ static void report(const struct node *n, struct share *s)
 	s->report.group_id = s->group->id;
 	s->report.transition = s->group->transition;
 	s->report.instant_ms = s->mirror.state.instant_ms;
+	s->report.joint_id = s->mirror.joint_id;
 	s->report.backup = &s->outcome;
 	volumes_apply_report(tx, &s->report);
 	REQUIRE(managers_commit(tx) == 0);
@@ -121,9 +136,11 @@ static void do_duty(struct node *n, int volume)
 {
 	struct share *s = &n->shares[volume];
 
-	if (s->group == NULL || below(3) == 0)
+	if (s->group == NULL || s->has_job || below(3) == 0)
 		return;
-	if (!s->report.is_settled)
+	if (s->prepared.joint_id != 0)
+		node_finish_commit(n, volume);
+	else if (!s->report.is_settled)
 		settle(n, volume);
 	else if (node_is_connected(n) && group_is_restoring(s->group) && !s->report.step_is_done)
 		do_step_of_restore(n, volume);
@@ -278,7 +295,7 @@ void node_restart_agent(struct node *n, int ticks)
 	n->agent_ticks = ticks;
 	runs_lose_source(n);
 	for (struct share *s = n->shares; s < n->shares + N_VOLUMES; s++) {
-		s->has_target = false;
+		s->has_target = s->has_job = false;
 		s->outcome = (Pb__GroupBackup)PB__GROUP_BACKUP__INIT;
 		set_group(n, s, NULL);
 		set_group(n, s, s->saved);

@@ -1,4 +1,4 @@
-/** The world of project_sim.c: a project with three volumes, a service without data, and a neighbor. */
+/** The world of project_sim.c and standby_sim.c: a project with three volumes, a service without data, and a neighbor. */
 #pragma once
 
 #include "agent/volume/plan.h"
@@ -9,6 +9,7 @@ enum {
 	TICK_MS = 100,
 	MAX_PAUSE_MS = GROUP_DEFAULT_MAX_PAUSE_MS,
 	WRITES_MAX = 20000,
+	RUNS_MAX = 1000,
 	TASKS_MAX = 64
 };
 /* A service's ID is its number plus 1. The first ones each have the volume with their number. */
@@ -23,6 +24,7 @@ struct side {
 	struct side_copy state;
 	struct data data;
 	uint64_t transition;
+	uint64_t joint_id; /* as in CopyState */
 };
 
 /** What a node has of one volume, and its agent's duty for that volume's group. */
@@ -31,12 +33,15 @@ struct share {
 	struct data data, unpacked;
 	uint64_t stamp_lineage, stamp_epoch;
 	struct side mirror, restored;
+	struct side prepared; /* a stored update with its commit record, if `joint_id` is set */
+	struct data adopted;  /* what the mirror had when it was promoted */
 	Pb__VolumeGroup *saved;
 	/* The agent's memory. */
 	Pb__VolumeGroup *group;
 	Pb__VolumeReport report;
 	Pb__GroupBackup outcome;
 	bool has_target;
+	bool has_job; /* that updates the standby */
 };
 
 struct task {
@@ -55,6 +60,7 @@ struct node {
 	size_t n_tasks;
 	int down_ticks, cut_ticks, agent_ticks; /* until the host, its link or its agent is back */
 	bool was_given_up;                      /* the leader has counted it as down */
+	bool has_decided[RUNS_MAX];             /* by joint_id; this is on its disk */
 	uint64_t frozen_since_ms;               /* 0 unless its writers are frozen */
 };
 
@@ -80,8 +86,10 @@ bool node_is_connected(const struct node *n);
 void node_run(struct node *n);
 void node_restart_agent(struct node *n, int ticks);
 void node_reboot(struct node *n, int ticks);
+/** Applies the prepared update if it counts, and otherwise discards it. */
+void node_finish_commit(struct node *n, int volume);
 
-/* project_runs.c */
+/* project_runs.c, or standby_runs.c for the updates of standbys instead of a backup */
 /** Takes one step of the backup on the node that runs restic, and on its sources. */
 void runs_advance(void);
 /** The jobs of the run have lost their agent, or have been canceled. */
