@@ -193,13 +193,35 @@ static void try_nodes(struct search *search, const struct store_tx *tx)
 		try_all_nodes(search);
 }
 
+/* Returns the service whose place decides where this one runs. That is itself, unless it is a sidecar. */
+static const Pb__Service *find_leading_service(const struct store_tx *tx, const Pb__Service *s)
+{
+	enum { CHAIN_MAX = 16 };
+
+	for (int i = 0; i < CHAIN_MAX && s->spec->task->n_anchors > 0; i++) {
+		const Pb__Service *anchor = store_tx_find_by_name(tx, PB__KIND__KIND_SERVICE,
+								  s->spec->task->anchors[0]->service);
+
+		if (anchor == NULL)
+			break;
+		s = anchor;
+	}
+	return s;
+}
+
 struct prospect sched_find_prospect(const struct sched *s, const struct store_tx *tx,
 				    const Pb__Service *service, const struct ordered_map *leaving)
 {
 	struct search search = {.sched = s, .leaving = leaving};
+	const Pb__Service *leading = find_leading_service(tx, service);
 
-	task_group_init_for_service(&search.group, s, tx, service);
+	task_group_init_for_service(&search.group, s, tx, leading);
 	try_nodes(&search, tx);
 	task_group_fini(&search.group);
+	/* If an anchor has no place, that is its own obstacle, and not each sidecar's. */
+	if (leading != service) {
+		free(take_ptr(&search.result.obstacle));
+		search.result.is_final = false;
+	}
 	return search.result;
 }

@@ -71,7 +71,7 @@ check "another image is pushed" on_registry_host skopeo copy -q --dest-tls-verif
 	"oci:$repo_dir/build/lab-images:nginx" "docker://$registry/private/shop:latest"
 echo "services: {web: {image: '$registry/private/shop'}}" >"$work_dir/shop.yml"
 up() { ctl n1 compose -p shop -f "$work_dir/shop.yml" up -d "$@"; }
-check "it says so, and fails" output_matches "^warning: .*needs your login.*add --with-registry-auth" not up
+check "it says so, and fails" output_matches "nothing was changed: .*needs your login.*add --with-registry-auth" not up
 check "the advised command succeeds" up --with-registry-auth
 check "the project is removed" ctl n1 stack rm shop
 check "and its login" ctl n1 registry rm "$registry/private/shop"
