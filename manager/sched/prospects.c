@@ -199,8 +199,8 @@ static const Pb__Service *find_leading_service(const struct store_tx *tx, const 
 	enum { CHAIN_MAX = 16 };
 
 	for (int i = 0; i < CHAIN_MAX && s->spec->task->n_anchors > 0; i++) {
-		const Pb__Service *anchor = store_tx_find_by_name(tx, PB__KIND__KIND_SERVICE,
-								  s->spec->task->anchors[0]->service);
+		const Pb__Service *anchor = store_tx_find_by_name(
+			tx, PB__KIND__KIND_SERVICE, s->spec->task->anchors[0]->service);
 
 		if (anchor == NULL)
 			break;
