@@ -340,9 +340,15 @@ static void forget_limits(struct world *w)
 
 static void try_widening(const struct widening *c, bool is_from_0_4, bool is_down)
 {
+	bool needs_0_6 =
+		strstr(c->given.rest_of_stack, "is_default: true standby_every_ms") != NULL;
+
+	/* The deploy that gives a project x-swarm-standby also records its limits. */
+	if (needs_0_6 && is_from_0_4)
+		return;
 	struct world *w = world_with_shop();
 
-	if (strstr(c->given.rest_of_stack, "is_default: true standby_every_ms") != NULL) {
+	if (needs_0_6) {
 		struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
 		msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 6");
