@@ -288,7 +288,8 @@ int pause_begin(struct pause *p, struct sw_error *err)
 	return read(p->status_fd, &byte, 1) == 1
 		       ? 0
 		       : sw_fail(err, SW_ETIMEOUT,
-				 "the tasks could not be frozen within x-max-pause");
+				 "the tasks could not be frozen within x-max-pause: raise that "
+				 "limit, which x-swarm-backup calls max_pause");
 }
 
 uint64_t pause_ms_left(const struct pause *p)

@@ -202,7 +202,7 @@ char *memory_data_describe_unsaved(const Pb__Service *s, const Pb__ServiceSpec *
 	return sw_asprintf("the backups of %s will lack what %s has only in memory%s: give the "
 			   "service \"" BACKUP_COMMAND_KEY
 			   ": %s -e save\", or start it with \"--appendonly yes\". If it is only a "
-			   "cache, mark its volume x-cache",
+			   "cache, give it a volume that is marked x-cache",
 			   s->spec->name, p->name,
 			   append_only == APPEND_ONLY_UNKNOWN
 				   ? ", unless its own configuration has \"appendonly yes\""
@@ -211,6 +211,15 @@ char *memory_data_describe_unsaved(const Pb__Service *s, const Pb__ServiceSpec *
 }
 
 /* ---- a command that never runs ---- */
+
+/* Their images declare a volume. */
+static bool is_known_product(const Pb__ContainerSpec *c)
+{
+	sw_autostrv char **words = list_words(c);
+	sw_autofree char *image = image_full_name(c->image);
+
+	return find_product(image, words) != NULL;
+}
 
 static bool has_idle_command(const Pb__ServiceSpec *spec)
 {
@@ -223,7 +232,8 @@ static bool has_idle_command(const Pb__ServiceSpec *spec)
 	bool is_global = spec->mode == PB__SERVICE_MODE__GLOBAL ||
 			 spec->mode == PB__SERVICE_MODE__GLOBAL_JOB;
 
-	return spec->before_backup != NULL && (is_global || !may_write_data);
+	return spec->before_backup != NULL &&
+	       (is_global || (!may_write_data && !is_known_product(c)));
 }
 
 char *memory_data_describe_idle_command(const Pb__ServiceSpec *spec, const Pb__ServiceSpec *old)
@@ -232,6 +242,7 @@ char *memory_data_describe_idle_command(const Pb__ServiceSpec *spec, const Pb__S
 		return NULL;
 	return sw_asprintf("service %s: " BACKUP_COMMAND_KEY
 			   " runs only for a backup of data that the service can write to, and it "
-			   "names no volume or folder that a backup can hold",
+			   "names no volume or folder that a backup can hold. A volume that the "
+			   "image declares counts too, unless the service is global",
 			   spec->name);
 }

@@ -11,6 +11,7 @@
 #include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 
 enum { SLOTS_MAX = 100 }; /* of a service, that are searched for a name */
@@ -290,6 +291,33 @@ static void describe_name(const struct adoption *a, const char *name, struct sw_
 	sw_buf_add_char(b, '\n');
 }
 
+/* A promotion has replaced all of a project's data at once, but this puts back only one group. */
+static void warn_of_other_instant(const struct adoption *a, Pb__VolumeReply *reply)
+{
+	const Pb__VolumeGroup *g = copies_find_group(a->tx, a->name);
+
+	if (g == NULL || !has_kept(a, a->name) || *group_policy(g)->standby_project == 0)
+		return;
+	const char *project = g->policy->standby_project;
+	sw_autostrv char **names = project_list_data(a->tx, project);
+	sw_auto(sw_buf) struct sw_buf others = SW_BUF_INIT(65536);
+
+	for (size_t i = 0; i < sw_strv_len(names); i++) {
+		sw_autofree char *shown = member_display_name(names[i]);
+
+		if (!sw_strv_has(a->names, names[i]) || !goes_along(a, names[i]))
+			sw_buf_addf(&others, "%s%s", others.len > 0 ? ", " : "", shown);
+	}
+	if (others.len == 0)
+		return;
+	msg_add(&reply->warnings, &reply->n_warnings,
+		sw_asprintf(
+			"the rest of %s's data stays as it is now (%s), so the two may not match, "
+			"like a row whose file is missing. \"swarmctl stack data %s\" lists what "
+			"else was kept",
+			project, sw_buf_str(&others), project));
+}
+
 /* Adds the question, and a warning for each thing that stays behind. */
 static void describe(const struct adoption *a, Pb__VolumeReply *reply)
 {
@@ -323,6 +351,7 @@ static void describe(const struct adoption *a, Pb__VolumeReply *reply)
 					    "on %s",
 					    tie_noun(*name), shown, row_node_name(s, home->id)));
 	}
+	warn_of_other_instant(a, reply);
 	sw_buf_addf(&b, "Run the tasks on %s?", target);
 	reply->question = sw_buf_take(&b);
 }

@@ -18,6 +18,20 @@ uint64_t pauses_expected_ms(const Pb__VolumeGroup *g)
 	return p->backup != NULL || p->standby_every_ms != 0 ? g->forecast_ms : 0;
 }
 
+/* The project's two keys share one limit, so they must not disagree. */
+static char *describe_setting(const Pb__VolumePolicy *p, uint64_t seconds)
+{
+	bool has_project_backup = *p->project != 0;
+	bool has_project_standby = *p->standby_project != 0;
+
+	if (!has_project_backup && !has_project_standby)
+		return sw_asprintf("\"x-max-pause: %" PRIu64 "s\" on the volume", seconds);
+	return sw_asprintf("\"max_pause: %" PRIu64 "s\" in %s", seconds,
+			   !has_project_standby  ? "x-swarm-backup"
+			   : !has_project_backup ? "x-swarm-standby"
+						 : "both x-swarm-backup and x-swarm-standby");
+}
+
 char *pauses_describe_danger(const Pb__VolumeGroup *g)
 {
 	uint64_t expected_ms = pauses_expected_ms(g), limit_ms = pauses_limit_ms(g);
@@ -26,16 +40,11 @@ char *pauses_describe_danger(const Pb__VolumeGroup *g)
 		return NULL;
 	/* Three times the present pause leaves room to grow before this notice returns. */
 	uint64_t advised_s = 3 * expected_ms / 1000 + 1;
-	bool has_project_backup = *group_policy(g)->project != 0;
-	sw_autofree char *setting =
-		has_project_backup || *group_policy(g)->standby_project != 0
-			? sw_asprintf("\"max_pause: %" PRIu64 "s\" to %s", advised_s,
-				      has_project_backup ? "x-swarm-backup" : "x-swarm-standby")
-			: sw_asprintf("\"x-max-pause: %" PRIu64 "s\" to the volume", advised_s);
+	sw_autofree char *setting = describe_setting(group_policy(g), advised_s);
 
 	return sw_asprintf("its tasks are frozen for about %.2f s, and a copy fails if that takes "
 			   "over %g s. The pause grows with the files that keep changing. To allow "
-			   "more, add %s. To end the growth, move the node's data to xfs or btrfs, "
+			   "more, set %s. To end the growth, move the node's data to xfs or btrfs, "
 			   "as the guide on large databases shows",
 			   (double)expected_ms / 1000, (double)limit_ms / 1000, setting);
 }

@@ -268,8 +268,9 @@ static void begin_to_adopt(void)
 	"SERVICE shop spec { task { container { " MOUNT("shop_a")                                \
 		MOUNT("shop_b") "} } }; VOLUME_COPY shop_b@n1 name: shop_b node_id: n1 users { " \
 				"service_id: shop slot: 1 }; "
-#define DAILY "backup { target: vault cron: \"@daily\" }"
-#define HOOK  "CLUSTER 1 entry { hook: blog_db "
+#define PROJECT_STANDBY "policy { standby_every_ms: 60000 standby_project: shop } "
+#define DAILY           "backup { target: vault cron: \"@daily\" }"
+#define HOOK            "CLUSTER 1 entry { hook: blog_db "
 
 static const struct problem_case {
 	const char *code, *title;
@@ -351,6 +352,12 @@ static const struct problem_case {
 	 STANDBY MIRROR(AT_START)},
 	{"standby-lost-too", "shop_a is out of reach, and so is its standby", VOLUME,
 	 STANDBY MIRROR(AT_START) ";" DOWN("n1") ";" DOWN("n2")},
+	{"standby-not-one-instant", "shop has standbys that are not of one instant", NOT_IN_0_4,
+	 "shop",
+	 TWO_VOLUMES GROUP PROJECT_STANDBY
+	 "mirrors { node_id: n2 is_standby: true }; "
+	 "VOLUME_GROUP other members { name: shop_b } primary_id: n2 " PROJECT_STANDBY "; "
+	 "VOLUME_COPY shop_b@n1 group_id: other; NODE n3 spec { availability: PAUSE }"},
 	{"backup-late", "shop_a has had no backup for 10 minutes", VOLUME,
 	 GROUP "policy_ms: " AT_START " backup { due_ms: " AT_START " error: refused }"},
 	{"backup-warning", "shop_a has backups in vault that need attention", VOLUME,

@@ -14,6 +14,7 @@
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/deploy/wait_kills.h"
+#include "cli/deploy/wait_owners.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/output/aftermath.h"
 #include "proto/compose_rules.h"
@@ -146,6 +147,11 @@ int routes_explain_failure(struct waiting *waiting, const struct wait_scope *sco
 {
 	(void)waiting, (void)scope, (void)stack_id;
 	return err->code;
+}
+
+void owners_explain_failure(struct waiting *waiting, const struct wait_scope *scope)
+{
+	(void)waiting, (void)scope;
 }
 
 int aftermath_report(struct waiting *waiting, const struct watch *observed, uint64_t stack_id,

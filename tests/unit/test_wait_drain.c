@@ -10,6 +10,7 @@
 #include "cli/deploy/wait_affected.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/deploy/wait_kills.h"
+#include "cli/deploy/wait_owners.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/output/aftermath.h"
 #include "proto/msg.h"
@@ -79,6 +80,11 @@ int routes_explain_failure(struct waiting *waiting, const struct wait_scope *sco
 {
 	(void)waiting, (void)scope, (void)stack_id;
 	return err->code;
+}
+
+void owners_explain_failure(struct waiting *waiting, const struct wait_scope *scope)
+{
+	(void)waiting, (void)scope;
 }
 
 int aftermath_report(struct waiting *waiting, const struct watch *observed, uint64_t stack_id,
