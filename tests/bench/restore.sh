@@ -33,7 +33,7 @@ plain_restore() {
 	sync -f "$work_dir/plain"
 	echo $(($(now_ms) - restic_ends_ms)) >"$work_dir/sync_ms"
 }
-report() { awk "BEGIN { printf \"%s: %.1f s, %.2f times restic's, or %.2f times without its sync\n\", \"$1\", $2 / 1000, $2 / $plain_ms, $2 / ($plain_ms - $sync_ms) }"; }
+report() { awk "BEGIN { printf \"%s: %.1f s, and restic's time divided by ours is %.2f, or %.2f without its sync\n\", \"$1\", $2 / 1000, $plain_ms / $2, ($plain_ms - $sync_ms) / $2 }"; }
 random_bytes() { openssl enc -aes-128-ctr -pbkdf2 -k "$1" </dev/zero 2>/dev/null | head -c "$2"; } # SEED COUNT
 
 start_lab 2 1

@@ -268,6 +268,7 @@ static void begin_to_adopt(void)
 	"SERVICE shop spec { task { container { " MOUNT("shop_a")                                \
 		MOUNT("shop_b") "} } }; VOLUME_COPY shop_b@n1 name: shop_b node_id: n1 users { " \
 				"service_id: shop slot: 1 }; "
+#define IN_FORMAT_0_6   "CLUSTER 1 format_version: 6; "
 #define PROJECT_STANDBY "policy { standby_every_ms: 60000 standby_project: shop } "
 #define DAILY           "backup { target: vault cron: \"@daily\" }"
 #define HOOK            "CLUSTER 1 entry { hook: blog_db "
@@ -354,7 +355,7 @@ static const struct problem_case {
 	 STANDBY MIRROR(AT_START) ";" DOWN("n1") ";" DOWN("n2")},
 	{"standby-not-one-instant", "shop has standbys that are not of one instant", NOT_IN_0_4,
 	 "shop",
-	 TWO_VOLUMES GROUP PROJECT_STANDBY
+	 IN_FORMAT_0_6 TWO_VOLUMES GROUP PROJECT_STANDBY
 	 "mirrors { node_id: n2 is_standby: true }; "
 	 "VOLUME_GROUP other members { name: shop_b } primary_id: n2 " PROJECT_STANDBY "; "
 	 "VOLUME_COPY shop_b@n1 group_id: other; NODE n3 spec { availability: PAUSE }"},
@@ -370,9 +371,9 @@ static const struct problem_case {
 	{"backup-not-one-instant", "shop has a backup that is not of one instant", VOLUME,
 	 GROUP "backup { project: shop joint { why_apart: w } }"},
 	{"backup-incomplete", "shop_a has an incomplete last backup", NOT_IN_0_4,
-	 "shop_db shop shop_a", GROUP "backup { failed_commands { error: w } }"},
+	 "shop_db shop shop_a", IN_FORMAT_0_6 GROUP "backup { failed_commands { error: w } }"},
 	{"long-pause", "shop_a needs a long pause for each backup or standby update", NOT_IN_0_4,
-	 "shop_db shop shop_a", GROUP "policy { " DAILY " } forecast_ms: 2500"},
+	 "shop_db shop shop_a", IN_FORMAT_0_6 GROUP "policy { " DAILY " } forecast_ms: 2500"},
 	{"sync-one-disk", "shop_a is on one disk", VOLUME, SYNC("")},
 	{"sync-no-takeover", "shop_a is out of service, and no standby has taken over", VOLUME,
 	 SYNC("") ";" DOWN("n1")},
