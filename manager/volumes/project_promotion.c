@@ -36,7 +36,10 @@ static void promotion_fini(struct promotion *p)
 	row_set_fini(&p->groups);
 }
 
-#define EACH_PIECE(x, p) for (struct piece *x = (p)->pieces; x < (p)->pieces + (p)->groups.n; x++)
+static struct piece *end_of_pieces(const struct promotion *p)
+{
+	return p->pieces + p->groups.n;
+}
 
 static void add_line(const struct promotion *p, char *owned_text)
 {
@@ -139,7 +142,7 @@ static bool is_wanted(const struct piece *x, bool wants_all)
 
 static bool all_have_instant(const struct promotion *p, uint64_t joint_id, bool wants_all)
 {
-	EACH_PIECE (x, p)
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++)
 		if (is_wanted(x, wants_all) && find_copy(p, x->g, joint_id) == NULL)
 			return false;
 	return true;
@@ -150,7 +153,7 @@ static uint64_t find_common_instant(const struct promotion *p, bool wants_all)
 {
 	const Pb__GroupMirror *best = NULL;
 
-	EACH_PIECE (x, p)
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++)
 		for (size_t i = 0; is_wanted(x, wants_all) && i < x->g->n_mirrors; i++) {
 			const Pb__GroupMirror *m = x->g->mirrors[i];
 			bool is_newer = best == NULL || m->instant_ms > best->instant_ms;
@@ -166,28 +169,28 @@ static size_t count_replaced(const struct promotion *p)
 {
 	size_t n = 0;
 
-	EACH_PIECE (x, p)
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++)
 		n += x->copy != NULL;
 	return n;
 }
 
 static void choose_instant(struct promotion *p, uint64_t joint_id, bool wants_all)
 {
-	EACH_PIECE (x, p)
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++)
 		if (is_wanted(x, wants_all))
 			x->copy = find_copy(p, x->g, joint_id);
 }
 
 static int fail_without_copy(const struct promotion *p, struct sw_error *err)
 {
-	EACH_PIECE (x, p) {
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		sw_autofree char *command = tie_command("promote", x->g->members[0]->name);
 
 		if (x->is_lost && needs_own_decision(x->g))
 			return sw_fail(err, SW_EPRECOND, "%.200s needs a decision of its own: %s",
 				       x->name, command);
 	}
-	EACH_PIECE (x, p)
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++)
 		if (x->is_lost)
 			return sw_fail(
 				err, SW_EPRECOND,
@@ -210,7 +213,7 @@ static int fail_without_copy(const struct promotion *p, struct sw_error *err)
 
 static int choose_copies(struct promotion *p, bool wants_all, struct sw_error *err)
 {
-	EACH_PIECE (x, p)
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++)
 		x->copy = x->is_lost ? find_copy(p, x->g, 0) : NULL;
 	if (count_replaced(p) == 0)
 		return fail_without_copy(p, err);
@@ -230,7 +233,7 @@ static int choose_copies(struct promotion *p, bool wants_all, struct sw_error *e
 
 static int check_pieces(const struct promotion *p, struct sw_error *err)
 {
-	EACH_PIECE (x, p) {
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		if (x->copy != NULL && volumes_check_is_steady(p->store, x->g, err) != 0)
 			return err->code;
 		if (x->copy != NULL && !x->is_lost &&
@@ -252,7 +255,7 @@ static const char *describe_loss(const struct promotion *p, const Pb__VolumeGrou
 
 static void describe_lost_nodes(const struct promotion *p)
 {
-	EACH_PIECE (x, p) {
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		bool is_first = x->is_lost;
 
 		for (const struct piece *earlier = p->pieces; earlier < x; earlier++)
@@ -315,7 +318,7 @@ static const char *find_why_apart(const struct promotion *p)
 	const Pb__GroupMirror *first = NULL;
 	const char *why = NULL;
 
-	EACH_PIECE (x, p) {
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		if (x->copy == NULL || count_replaced(p) == 1)
 			continue;
 		first = first ?: x->copy;
@@ -332,7 +335,7 @@ static void offer_choices(const struct promotion *p)
 {
 	bool has_survivor = false, has_backups = true;
 
-	EACH_PIECE (x, p) {
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		has_survivor |= !x->is_lost && x->copy == NULL;
 		has_backups &= group_backup(x->g)->instant_ms != 0;
 	}
@@ -364,7 +367,7 @@ static uint64_t make_key(const struct promotion *p)
 {
 	uint64_t key = 0;
 
-	EACH_PIECE (x, p) {
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		const uint64_t parts[] = {key, x->g->id, x->g->members[0]->epoch, x->is_lost,
 					  x->copy != NULL ? x->copy->node_id : 0};
 
@@ -380,7 +383,7 @@ static void describe(const struct promotion *p)
 	const char *why_apart = find_why_apart(p);
 
 	describe_lost_nodes(p);
-	EACH_PIECE (x, p) {
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		add_data(p, x);
 		(x->copy != NULL ? describe_replacement : describe_remainder)(p, x);
 	}
@@ -402,10 +405,10 @@ static void begin(const struct promotion *p)
 	Pb__VolumeReply started = PB__VOLUME_REPLY__INIT;
 	size_t n = 0;
 
-	EACH_PIECE (x, p)
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++)
 		if (x->copy != NULL)
 			ids[n++] = x->g->id;
-	EACH_PIECE (x, p) {
+	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		if (x->copy == NULL)
 			continue;
 		volumes_begin_operation(p->tx, x->g, PB__GROUP_STATE__GROUP_PROMOTING,

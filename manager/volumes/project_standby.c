@@ -1,5 +1,6 @@
 #include "manager/volumes/project_standby.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
@@ -84,6 +85,8 @@ static bool can_take_all(const struct store_tx *tx, const struct siblings *s, co
 static uint64_t choose_common_node(const struct store_tx *tx, const struct siblings *s)
 {
 	const struct store *store = store_tx_get_store(tx);
+
+	SW_ASSERT(s->n > 0);
 	uint64_t salt = sw_hash_str(s->groups[0]->policy->standby_project);
 	uint64_t best_id = 0, best_score = 0;
 	struct store_iter it = {0};

@@ -28,7 +28,7 @@ fails_with() { # PATTERN COMMAND...: expects the command to fail with matching o
 start_lab 3 3 --empty
 host_check_args=()
 check "a clean host passes the check" ctl n2 host check
-check "the output lists every item" output_is "address clock container disk encryption firewall kernel managers pools ports programs " \
+check "the output lists every item" output_is "address backups clock container disk encryption firewall kernel managers pools ports programs " \
 	bash -c "'$lab_script' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
 check "a container has run" host_check_says container ok ''
 checks_at_once() { seq 4 | xargs -P 4 -I {} "$lab_script" ctl n2 host check; }

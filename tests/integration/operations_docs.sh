@@ -12,8 +12,8 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
 		# Likewise, troubleshooting.sh runs those that look at the past, adopt*.sh those that need Docker,
 		# risks.sh those about risks, project_backups.sh and kept_cluster.sh those that back up a project and a cluster,
-		# and lost_cluster.sh those that bring back a cluster.
-		[[ $page =~ /(ports|volumes|troubleshooting|history|logs|moving|risks|project-backups|kept-cluster|lost-cluster).md$ ]] ||
+		# lost_cluster.sh those that bring back a cluster, and databases.sh those about a command before a backup.
+		[[ $page =~ /(ports|volumes|troubleshooting|history|logs|moving|risks|project-backups|kept-cluster|lost-cluster|databases).md$ ]] ||
 			sed -nE '/^## Back up volumes/,/^## A cluster backup/d; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
