@@ -59,8 +59,9 @@ keep_visiting() { until [ -e "$work_dir/enough" ]; do visit '?[1-5]' || echo fai
 migrations() { ctl n1 exec shop_db cat /data/migrations | xargs; }
 state() { ctl n1 stack history shop -q && ctl n1 stack ps shop -q | sort && migrations; }
 fails_with() { # STATUS PATTERN COMMAND...
-	exits_with "$1" "${@:3}" >"$work_dir/said" 2>&1 && output_matches "$2" cat "$work_dir/said" ||
-		{ cat "$work_dir/said" && false; }
+	exits_with "$1" "${@:3}" >"$work_dir/said" 2>&1 && output_matches "$2" cat "$work_dir/said" && return
+	cat "$work_dir/said"
+	return 1
 }
 publish() { # NAME: pushes an image with a layer of its own, and removes it from the node
 	echo "$1" >../app/version

@@ -432,7 +432,7 @@ static void a_failure_is_one_short_and_harmless_line(void **state)
 		text,
 		"x-swarm-before-backup of db.1 exited with 1: a\\nb\\x1b[2J \\x9b ? \xc3\xa4");
 	for (size_t i = 0; i < sizeof flood - 1; i += 3)
-		memcpy(flood + i, "\xe2\x82\xac", 3);
+		memcpy(flood + i, (const uint8_t[]){0xe2, 0x82, 0xac}, 3); /* a euro sign */
 	sw_autofree char *tail = backup_command_describe_failure("db", "failed", flood);
 	sw_autofree char *cut = backup_command_clean_failure(flood);
 
