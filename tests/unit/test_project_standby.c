@@ -352,9 +352,9 @@ static void a_project_that_is_down_keeps_its_standby(void **state)
 	update_standby("shop_rows", 7);
 	update_standby("shop_files", 7);
 	sw_automsg Pb__Ref *ref = msg_text_read(&pb__ref__descriptor, "ref: \"shop\"");
-	Pb__IdReply removed = PB__ID_REPLY__INIT;
+	sw_automsg Pb__StackRemoveReply *removed = msg_new(&pb__stack_remove_reply__descriptor);
 
-	assert_int_equal(handle_request(w, ctl_tx_for_stack_remove, ref, &removed), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_stack_remove, ref, removed), 0);
 	start_tasks();
 	assert_null(store_find_by_name(w->store, PB__KIND__KIND_STACK, "shop"));
 	lose_data("shop_rows");
