@@ -86,6 +86,14 @@ def is_cost_of_success(difference: Difference, step: Step) -> bool:
     return aspect == "finds" and is_recreated and not source_of(subject, path[0], step)
 
 
+def is_catching_up(subject: str, step: Step) -> bool:
+    """Whether we replace a dependent behind a port now, which Compose has restarted in an earlier, half-applied release."""
+    service = step.services.get(subject, {})
+    restarts_with = [name for name, how in service.get("depends_on", {}).items() if how.get("restart")]
+    follows = any(f"{name} events" in step.ours for name in restarts_with)
+    return follows and "ports" in service and f"{subject} overlap" in step.ours
+
+
 def leaders_of(service: Service) -> set[str]:
     """Returns the services whose replacement also restarts or replaces this one."""
     awaited = service.get("depends_on", {})
@@ -102,6 +110,7 @@ class Ledger:
     odd_runs: set[str] = field(default_factory=set)  # see run_of; these may have run on one engine only
     seen: set[str] = field(default_factory=set)  # every file that a program has found here
     extra: set[str] = field(default_factory=set)  # files that only we may have
+    spread: set[str] = field(default_factory=set)  # files that more of our replicas may have than of Docker's
     dropped: set[tuple[str, str]] = field(default_factory=set)  # a service, and a file that only its container in Docker may have
     hostnames: set[tuple[str, str]] = field(default_factory=set)  # Docker's and ours, for containers of different ages
     owners: dict[str, Difference] = field(default_factory=dict)  # by source, the excused difference in its owner
@@ -147,6 +156,7 @@ class Ledger:
             return True
         # A container that only Docker has made or kept may hold files of steps for which its service was set aside.
         is_replaced = self.aside.get(subject) in REPLACING_KINDS or (subject in self.aside and run_of(file) in self.odd_runs)
+        is_replaced |= self.aside.get(subject) == facts.OLD_RELEASE_STAYS and is_catching_up(subject, step)
         if is_replaced and not source:
             self.dropped.add((subject, file))
         return (subject, file) in self.dropped
@@ -166,6 +176,8 @@ class Ledger:
             extra = {file for file in own - theirs if self.may_have(subject, path, file, step)}
             # Which replicas have these depends on which have run.
             uneven = {file for file in theirs & own if run_of(file) in self.odd_runs and "|" in dockers[key] + ours[key]}
+            if facts.finds_more(key, dockers, ours):
+                uneven |= theirs & self.spread
             dockers[key] = without_words(dockers.get(key, ""), lacking | uneven)
             ours[key] = without_words(ours.get(key, ""), extra | uneven)
             return
@@ -212,6 +224,8 @@ class Ledger:
             self.owners[source_of(subject, path[0], step)] = difference
         elif difference.kind in (facts.SCALE_KEEPS_VOLUMES, facts.VOLUME_RETURNS):
             self.extra |= files_in(difference.ours) - files_in(difference.dockers)
+            in_all_replicas = set.intersection(*(files_in(replica) for replica in difference.dockers.split("|")))
+            self.spread |= files_in(difference.dockers) - in_all_replicas
         elif difference.kind in FOR_ONE_STEP | UNTIL_DEPLOY | UNTIL_ALIKE:
             self.aside[subject] = difference.kind
             self.odd_runs.add(f"{subject}.{step.number}")
@@ -223,6 +237,11 @@ class Ledger:
         kinds = [self.kind_in_failure(one.key, step) or (one.kind in self.excusable and one.kind) or
                  self.kind_of_leader(one.key, step) or one.kind for one in found]
         return [Difference(kind, one.key, one.dockers, one.ours) for kind, one in zip(kinds, found)]
+
+    def is_spared_by_refusal(self, difference: Difference, step: Step) -> bool:
+        """If only we refuse a deploy, our old container lacks the new mounts. It must still find all that it found before."""
+        key = difference.key
+        return FAILED in step.ours and aspect_of(key) == "finds" and step.ours.get(key) == self.previous.get(key)
 
     def is_alike_again(self, subject: str, step: Step) -> bool:
         if self.aside[subject] in FOR_ONE_STEP:
@@ -264,7 +283,8 @@ class Ledger:
             if not forgiven:
                 break
             if ending := {difference.kind for difference in forgiven} & ENDING_KINDS:
-                remaining = [one for one in differences if one not in forgiven and not is_cost_of_success(one, step)]
+                remaining = [one for one in differences if one not in forgiven and
+                             not is_cost_of_success(one, step) and not self.is_spared_by_refusal(one, step)]
                 return Verdict(remaining, ending, bool(unlike), is_last=True, ledger=after)
             for difference in forgiven:
                 after.note(difference, step)

@@ -421,6 +421,34 @@ class Judging(unittest.TestCase):
         self.assertFalse(self.play("compose up -d", self.recreated(3), self.running).is_partial)
         self.assertEqual(self.ledger.aside, {})
 
+    def test_a_refused_deploy_lacks_the_new_mounts_but_must_keep_the_old_ones(self) -> None:
+        self.services["project"] = {facts.WAS_REFUSED_AS_APART: True}
+        self.services["web"]["volumes"].append("two:/uploads")
+        dockers = self.running | {"web finds /uploads": "db.1.uploads=0"}
+        ours = self.running | {"project status": "failed"}
+        self.assertEqual(self.kinds("compose up -d", dockers, ours | {"web finds /data": "db.1.data=0"}), {"finds after up"})
+        self.assertEqual(self.play("compose up -d", dockers, ours).excused, {facts.DATA_STAYS_APART})
+
+    def test_a_dependent_may_be_replaced_late_but_keeps_its_volume(self) -> None:
+        failed = {"project status": "failed"}
+        self.services["db"][model.FLAW] = model.TAKEN_PORT
+        self.services["web"] |= {"depends_on": {"db": {"restart": True}}, "ports": ["80"]}
+        self.play("compose up -d", self.running | failed | {"web events": "SIGTERM start"}, self.running | failed)
+        del self.services["db"][model.FLAW]
+        dockers = self.running | {"db events": "SIGTERM start"}
+        ours = self.recreated(3) | {"db events": "SIGTERM start", "web overlap": "old and new ran together"}
+        self.assertEqual(self.kinds("compose up -d", dockers, ours), set())
+        self.assertEqual(self.kinds("compose up -d", dockers, ours | {"web finds /data": "web.3.data=0"}), {"finds after up"})
+
+    def test_a_volume_that_has_returned_to_a_replica_may_stay_there(self) -> None:
+        self.services["web"][facts.LOST_PATHS] = {"/db"}
+        restart = self.running | {"web events": "SIGTERM start"}
+        uneven, even = {"web finds /db": "web.1.db=0 web.2.db=0 | web.2.db=0"}, {"web finds /db": "web.1.db=0 web.2.db=0"}
+        self.assertEqual(self.play("compose up -d", restart | uneven, restart | even).excused, {facts.VOLUME_RETURNS})
+        self.assertEqual(self.kinds("compose up -d", self.running | uneven, self.running | even), set())
+        self.assertEqual(self.kinds("compose up -d", self.running | uneven, self.running | {"web finds /db": "web.2.db=0"}),
+                         {"finds after up"})
+
     def test_an_unhealthy_release_may_fail_the_command_but_not_leave_its_service_down(self) -> None:
         failed = {"project status": "failed"}
         self.assertEqual(self.kinds("compose up -d", self.recreated(2), self.recreated(2) | failed), {"status after up"})
