@@ -47,14 +47,22 @@ static char *read_proc_file(uint64_t pid, const char *file)
 	return text;
 }
 
+/* Returns the fields from the end of the process's name on. `line` is NULL if the process is gone. */
+static char **split_stat_line(const char *line)
+{
+	/* The name, which may hold anything, ends with the last ")". */
+	const char *end_of_name = line != NULL ? strrchr(line, ')') : NULL;
+
+	return sw_strv_split(end_of_name ?: "", ' ');
+}
+
 /* Returns NULL if the process has exited. */
 static Pb__TaskProcess *describe_process(uint64_t pid)
 {
 	sw_autofree char *stat_line = read_proc_file(pid, "stat"),
 			 *command = read_proc_file(pid, "cmdline"),
 			 *dir = sw_asprintf("/proc/%u", (unsigned)pid);
-	/* The process's name, which may hold anything, ends with the last ")". */
-	sw_autostrv char **fields = sw_strv_split(strrchr(stat_line ?: "", ')') ?: "", ' ');
+	sw_autostrv char **fields = split_stat_line(stat_line);
 	uint64_t parent_pid, terminal, user_ticks, system_ticks, start_ticks;
 	struct timespec uptime = {0};
 	Pb__TaskProcess *p;
@@ -108,7 +116,7 @@ void rt_list_processes(pid_t main_pid, Pb__TaskUsage *ret)
 static uint64_t find_parent_of_zombie(uint64_t pid)
 {
 	sw_autofree char *stat_line = read_proc_file(pid, "stat");
-	sw_autostrv char **fields = sw_strv_split(strrchr(stat_line ?: "", ')') ?: "", ' ');
+	sw_autostrv char **fields = split_stat_line(stat_line);
 	uint64_t parent_pid;
 
 	if (sw_strv_len(fields) <= STAT_PARENT || !sw_streq(fields[STAT_STATE], "Z"))
