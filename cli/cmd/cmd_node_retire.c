@@ -342,7 +342,11 @@ static int retire(struct departure *d, struct sw_error *err)
 	if (rc == 0 && !cli_confirm(d->cli, ASK_RETIRE_NODE, question))
 		rc = sw_fail(err, SW_ECANCELED, "nothing was changed (--yes skips the question)");
 	if (rc == 0)
-		rc = move_data(d, err) ?: cli_note_routes(d->cli, err) ?: update_node(d, /* demotes */ false, err);
+		rc = move_data(d, err);
+	if (rc == 0)
+		rc = cli_note_routes(d->cli, err);
+	if (rc == 0)
+		rc = update_node(d, /* demotes */ false, err);
 	if (rc == 0)
 		rc = wait_until_drained(cli_waiting(d->cli), d->name, err)
 			     ?: wait_for_the_rest(d, err);

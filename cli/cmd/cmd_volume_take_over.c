@@ -183,9 +183,12 @@ int cmd_volume_take_over(struct cli *cli, struct sw_error *err)
 	sw_auto(take_overs) struct take_overs all = {
 		.items = sw_new_n(struct take_over, cli->n_args), .n = cli->n_args};
 	static cli_arg_fn *const steps[] = {check, begin, follow_copy, await_stack};
-	int rc = volume_check_timeout(cli, err)
-			 ?: cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &all.copies, err) ?: volume_note_routes(cli, err);
+	int rc = volume_check_timeout(cli, err);
 
+	if (rc == 0)
+		rc = cli_fetch_all(cli, PB__KIND__KIND_VOLUME_COPY, &all.copies, err);
+	if (rc == 0)
+		rc = volume_note_routes(cli, err);
 	if (rc != 0)
 		return rc;
 	/* A path that fails does not hold up the others. The last error is the command's. */
