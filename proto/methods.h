@@ -85,6 +85,7 @@ static inline bool control_method_is_audited(unsigned callers)
 	X(StackBackup, stack_backup, RPC_TO_LEADER, FOR_PROJECT_WRITERS)                 \
 	X(StackPromote, stack_promote, RPC_TO_LEADER, FOR_FULL)                          \
 	X(StackRestore, stack_restore, RPC_TO_LEADER, FOR_FULL)                          \
+	X(StackUndo, stack_undo, RPC_TO_LEADER, FOR_FULL)                                \
 	X(BackupTargetSet, backup_target_set, RPC_TO_LEADER, FOR_FULL)                   \
 	X(BackupTargetRemove, backup_target_remove, RPC_TO_LEADER, FOR_FULL)             \
 	X(JoinTokenGet, join_token_get, RPC_TO_LEADER, FOR_FULL)                         \

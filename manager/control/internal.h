@@ -530,6 +530,7 @@ ctl_build_tx_fn ctl_tx_for_volume_backup;
 ctl_build_tx_fn ctl_tx_for_volume_restore;
 ctl_build_tx_fn ctl_tx_for_stack_backup;
 ctl_build_tx_fn ctl_tx_for_stack_promote;
+ctl_build_tx_fn ctl_tx_for_stack_undo;
 ctl_build_tx_fn ctl_tx_for_stack_restore;
 ctl_build_tx_fn ctl_tx_for_backup_target_set;
 ctl_build_tx_fn ctl_tx_for_backup_target_remove;

@@ -7,6 +7,7 @@
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_promotion.h"
 #include "manager/volumes/project_restore.h"
+#include "manager/volumes/project_undo.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
 #include "proto/container.h"
@@ -75,6 +76,16 @@ int ctl_tx_for_stack_promote(struct control *c, struct store_tx *tx, const Proto
 	(void)c;
 	return ctl_check_name("stack", r->stack, err)
 		       ?: project_promote(tx, r, (Pb__StackPromoteReply *)reply, err);
+}
+
+int ctl_tx_for_stack_undo(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			  ProtobufCMessage *reply, struct sw_error *err)
+{
+	const Pb__StackUndoRequest *r = (const Pb__StackUndoRequest *)m;
+
+	(void)c;
+	return ctl_check_name("stack", r->stack, err)
+		       ?: project_undo_request(tx, r, (Pb__StackUndoReply *)reply, err);
 }
 
 /*

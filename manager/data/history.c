@@ -42,6 +42,23 @@ static uint64_t find_last_number(const struct store *s, const char *project)
 
 /* ---- writing ---- */
 
+static void add_file_id(Pb__DataChange *e, const struct store_object *file)
+{
+	if (file == NULL)
+		return;
+	e->file_ids = sw_realloc(e->file_ids, (e->n_file_ids + 1) * sizeof *e->file_ids);
+	e->file_ids[e->n_file_ids++] = file->id;
+}
+
+/* A database's password is in its data too, and may have been rotated since the deploy. */
+static void note_files(const struct store *s, const Pb__StackSpec *spec, Pb__DataChange *e)
+{
+	for (size_t i = 0; i < spec->n_secrets; i++)
+		add_file_id(e, store_find_by_name(s, PB__KIND__KIND_SECRET, spec->secrets[i]->name));
+	for (size_t i = 0; i < spec->n_configs; i++)
+		add_file_id(e, store_find_by_name(s, PB__KIND__KIND_CONFIG, spec->configs[i]->name));
+}
+
 /* The store still has what ran before the transaction. */
 static void note_what_ran(const struct store *s, Pb__DataChange *e)
 {
@@ -51,9 +68,13 @@ static void note_what_ran(const struct store *s, Pb__DataChange *e)
 
 	if (stack == NULL || stack->removing)
 		return;
-	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack->id, &it)) != NULL;)
-		if (g->generation == stack->generation)
-			e->generation_id = g->id;
+	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack->id, &it)) != NULL;) {
+		if (g->generation != stack->generation)
+			continue;
+		e->generation_id = g->id;
+		e->generation = g->generation;
+		note_files(s, g->spec, e);
+	}
 	if (stack->digest.len > 0)
 		e->release = sw_hex(stack->digest.data, stack->digest.len,
 				    sw_alloc(2 * stack->digest.len + 1));
@@ -68,6 +89,7 @@ static Pb__DataChange *create_entry(struct store_tx *tx, const struct history_ch
 	e->number = number;
 	e->kind = change->kind;
 	e->operation_id = change->operation_id;
+	e->undoes = change->undoes;
 	msg_set_str(&e->project, change->project);
 	msg_set_str(&e->actor, change->actor);
 	note_what_ran(store_tx_get_store(tx), e);
@@ -81,25 +103,66 @@ static Pb__DataChange *create_entry(struct store_tx *tx, const struct history_ch
 	return store_tx_create(tx, PB__KIND__KIND_DATA_CHANGE, e);
 }
 
-static Pb__DataChange *need_entry(struct store_tx *tx, const struct history_change *change)
+/* A deploy's carries and its backup are one event to a user, and are undone together. */
+static bool is_of_deploy(Pb__DataChangeKind kind)
 {
-	uint64_t number = find_last_number(store_tx_get_store(tx), change->project) + 1;
+	return kind == PB__DATA_CHANGE_KIND__CHANGE_DEPLOY ||
+	       kind == PB__DATA_CHANGE_KIND__CHANGE_CARRY;
+}
 
+static bool is_same_change(const Pb__DataChange *e, const struct history_change *change)
+{
+	if (is_of_deploy(e->kind) && is_of_deploy(change->kind))
+		return true;
+	return e->kind == change->kind && e->operation_id == change->operation_id;
+}
+
+/* An operation that brings a release gets its entry with that deploy, and its pieces later. */
+static const Pb__DataChange *find_entry_of(const struct store_tx *tx,
+					   const struct history_change *change, uint64_t *ret_next)
+{
+	uint64_t last_stored = find_last_number(store_tx_get_store(tx), change->project);
+	const Pb__DataChange *found = NULL;
+
+	for (uint64_t n = last_stored; change->operation_id != 0 && n > 0; n--) {
+		const Pb__DataChange *e = get_entry(tx, change->project, n);
+
+		if (e == NULL)
+			break;
+		if (is_same_change(e, change))
+			return e;
+	}
 	/* These are the entries that the transaction has created. */
-	for (const Pb__DataChange *e; (e = get_entry(tx, change->project, number)) != NULL;
-	     number++)
-		if (e->kind == change->kind && e->operation_id == change->operation_id)
-			return store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE, e->id);
-	return create_entry(tx, change, number);
+	*ret_next = last_stored + 1;
+	for (const Pb__DataChange *e; (e = get_entry(tx, change->project, *ret_next)) != NULL;
+	     ++*ret_next)
+		if (is_same_change(e, change))
+			found = e;
+	return found;
+}
+
+Pb__DataChange *history_need_entry(struct store_tx *tx, const struct history_change *change)
+{
+	SW_ASSERT(change->kind != PB__DATA_CHANGE_KIND__CHANGE_NONE);
+	SW_ASSERT(store_has_feature(store_tx_get_store(tx), FEATURE_DATA_HISTORY));
+	uint64_t next = 0;
+	const Pb__DataChange *found = find_entry_of(tx, change, &next);
+
+	if (found == NULL)
+		return create_entry(tx, change, next);
+	Pb__DataChange *e = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE, found->id);
+
+	if (change->kind == PB__DATA_CHANGE_KIND__CHANGE_DEPLOY)
+		e->kind = change->kind;
+	return e;
 }
 
 void history_add(struct store_tx *tx, const struct history_change *change,
 		 const Pb__ReplacedData *piece)
 {
-	SW_ASSERT(change->kind != PB__DATA_CHANGE_KIND__CHANGE_NONE);
 	if (!store_has_feature(store_tx_get_store(tx), FEATURE_DATA_HISTORY))
 		return;
-	Pb__DataChange *e = need_entry(tx, change);
+	Pb__DataChange *e = history_need_entry(tx, change);
 
 	if (e->n_pieces < HISTORY_PIECES_MAX)
 		msg_add(&e->pieces, &e->n_pieces, msg_clone(&piece->base));
@@ -167,6 +230,13 @@ void history_expire(struct store_tx *tx)
 
 /* ---- reading ---- */
 
+const Pb__DataChange *history_find(const struct store *s, const char *project, uint64_t number)
+{
+	uint64_t id = id_of(project, number ?: find_last_number(s, project));
+
+	return (const Pb__DataChange *)store_get(s, PB__KIND__KIND_DATA_CHANGE, id);
+}
+
 const Pb__DataChange *history_find_new(const struct store_tx *tx)
 {
 	struct store_iter it = {0};
@@ -229,6 +299,8 @@ const char *history_describe_kind(Pb__DataChangeKind kind)
 		[PB__DATA_CHANGE_KIND__CHANGE_PROMOTE] = "a promotion",
 		[PB__DATA_CHANGE_KIND__CHANGE_ADOPT] = "an adoption",
 		[PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER] = "a take-over",
+		[PB__DATA_CHANGE_KIND__CHANGE_DEPLOY] = "a deploy",
+		[PB__DATA_CHANGE_KIND__CHANGE_UNDO] = "an undo",
 	};
 
 	/* A later release may know more kinds. */
@@ -237,9 +309,7 @@ const char *history_describe_kind(Pb__DataChangeKind kind)
 
 const Pb__DataChange *history_find_last_of_release(const struct store *s, const Pb__Stack *stack)
 {
-	uint64_t id = id_of(stack->name, find_last_number(s, stack->name));
-	const Pb__DataChange *e =
-		(const Pb__DataChange *)store_get(s, PB__KIND__KIND_DATA_CHANGE, id);
+	const Pb__DataChange *e = history_find(s, stack->name, 0);
 	struct store_iter it = {0};
 
 	if (e == NULL)

@@ -14,8 +14,14 @@ struct history_change {
 	Pb__DataChangeKind kind;
 	uint64_t operation_id; /* 0 for a carry */
 	const char *actor;     /* "" if the transaction is an operator's, which gets one later */
+	uint64_t undoes;       /* the number of the entry that it takes back, or 0 */
 };
 
+/**
+ * Returns the change's entry for editing, and creates it if necessary. A new entry notes what ran
+ * before the transaction. The cluster's format must have FEATURE_DATA_HISTORY.
+ */
+Pb__DataChange *history_need_entry(struct store_tx *tx, const struct history_change *change);
 /**
  * Adds a piece to the change's entry. All pieces that one transaction adds for an equal change share
  * an entry. Does nothing while the cluster's format has no history.
@@ -28,6 +34,8 @@ void history_note_kept(struct store_tx *tx, uint64_t node_id, const Pb__GroupMem
 /** For the leader's pass: ends the entries of projects that have long had no stack. It reads them all. */
 void history_expire(struct store_tx *tx);
 
+/** Returns the project's entry with that number, or its last one for 0. Returns NULL if there is none. */
+const Pb__DataChange *history_find(const struct store *s, const char *project, uint64_t number);
 /** Returns an entry that the transaction creates, or NULL. */
 const Pb__DataChange *history_find_new(const struct store_tx *tx);
 /** Returns the entry that has made this kept data, or NULL. */
