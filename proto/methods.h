@@ -105,6 +105,7 @@ static inline bool control_method_is_audited(unsigned callers)
 	X(Backup, backup, RPC_TO_LEADER_WITH_RETRY, FOR_FULL)                           \
 	X(VolumeStatus, volume_status, RPC_TO_LEADER_WITH_RETRY, FOR_ALL)               \
 	X(DataList, data_list, RPC_TO_LEADER_WITH_RETRY, FOR_ALL)                       \
+	X(StackHistory, stack_history, RPC_TO_LEADER_WITH_RETRY, FOR_ALL)               \
 	X(VolumeBackups, volume_backups, RPC_TO_LEADER_WITH_RETRY, FOR_PROJECT_WRITERS) \
 	X(StackBackups, stack_backups, RPC_TO_LEADER_WITH_RETRY, FOR_PROJECT_WRITERS)   \
 	X(BackupTargetPrune, backup_target_prune, RPC_TO_LEADER, FOR_FULL)              \

@@ -526,6 +526,7 @@ const Pb__BackupTarget *ctl_next_repository_on(const struct store *s, uint64_t n
 /** Returns the one node that is up and has the image, or NULL if there are none or several. */
 const Pb__Node *ctl_only_holder_of(const struct store *s, const Pb__Image *image);
 void ctl_on_data_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void ctl_on_stack_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 ctl_build_tx_fn ctl_tx_for_volume_backup;
 ctl_build_tx_fn ctl_tx_for_volume_restore;
 ctl_build_tx_fn ctl_tx_for_stack_backup;

@@ -4,6 +4,7 @@
 #include "manager/control/internal.h"
 #include "manager/control/take_over.h"
 #include "manager/control/visible.h"
+#include "manager/volumes/history_view.h"
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_promotion.h"
 #include "manager/volumes/project_restore.h"
@@ -237,6 +238,15 @@ static const char *find_last_failure(const struct rights *rights, uint64_t group
 	return message;
 }
 
+static void describe_change(const struct rights *rights, const Pb__VolumeGroup *g,
+			    Pb__VolumeStatusReply *reply)
+{
+	const Pb__DataChange *e = history_view_find_for_group(rights->store, g);
+
+	if (e != NULL && rights_cover(rights, e->project))
+		reply->change = history_view_describe(rights->store, e);
+}
+
 void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct control *c = arg;
@@ -250,6 +260,7 @@ void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	if (g != NULL) {
 		volumes_describe(c->env.store, g, reply);
 		describe_progress(c, g, reply);
+		describe_change(&rights, g, reply);
 	}
 	if (g == NULL || g->n_members == 0)
 		msg_set_str(&reply->last_event, find_last_failure(&rights, r->group_id));

@@ -90,6 +90,11 @@ static uint64_t volume_copy_name_hash(const struct store_object *object)
 	return sw_hash_str(((const Pb__VolumeCopy *)object)->name);
 }
 
+static uint64_t data_change_project_hash(const struct store_object *object)
+{
+	return sw_hash_str(((const Pb__DataChange *)object)->project);
+}
+
 static uint64_t group_awaited_service_hash(const struct store_object *object)
 {
 	const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)object;
@@ -160,7 +165,7 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 					  backup_target_name},
 	[PB__KIND__KIND_ALERT] = {"alert", &pb__alert__descriptor, NULL},
 	[PB__KIND__KIND_IMAGE_TAG] = {"image tag", &pb__image_tag__descriptor, NULL},
-	[PB__KIND__KIND_DATA_CHANGE] = {"data change", &pb__data_change__descriptor, NULL},
+	[PB__KIND__KIND_DATA_CHANGE] = {"data change", &pb__data_change__descriptor, NULL, {{data_change_project_hash}}},
 };
 
 #define X(KIND, name, type)                                                \

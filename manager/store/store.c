@@ -574,6 +574,18 @@ const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t
 							stack_id, it);
 }
 
+const Pb__DataChange *store_next_data_change(const struct store *s, const char *project,
+					     struct store_iter *it)
+{
+	const Pb__DataChange *e;
+
+	do
+		e = (const Pb__DataChange *)next_by_key(s, PB__KIND__KIND_DATA_CHANGE, 0,
+							sw_hash_str(project), it);
+	while (e != NULL && !sw_streq(e->project, project));
+	return e;
+}
+
 const Pb__Event *store_next_event_about(const struct store *s, uint64_t object_id,
 					struct store_iter *it)
 {

@@ -205,6 +205,10 @@ const Pb__Service *store_next_stack_service(const struct store *s, uint64_t stac
 const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack_id,
 						 struct store_iter *it);
 
+/** Iterates over the entries of a project's history, in no useful order. */
+const Pb__DataChange *store_next_data_change(const struct store *s, const char *project,
+					     struct store_iter *it);
+
 /** Iterates over the events that have this `object_id`, oldest first. */
 const Pb__Event *store_next_event_about(const struct store *s, uint64_t object_id,
 					struct store_iter *it);

@@ -1,0 +1,14 @@
+/** What people are told about the entries of a project's history (docs/protocols/history.md#the-list). */
+#pragma once
+
+#include "manager/store/store.h"
+#include "proto/volume.pb-c.h"
+
+/** Says what the entry did, and whether it can be undone. The caller frees the result. */
+Pb__HistoryItem *history_view_describe(const struct store *s, const Pb__DataChange *e);
+/** Adds all entries of the project, newest first. */
+void history_view_list(const struct store *s, const char *project, Pb__StackHistoryReply *reply);
+/** Returns the command that undoes the entry, or NULL if that can't work now. The caller frees it. */
+char *history_view_advise_undo(const struct store *s, const Pb__DataChange *e);
+/** Returns the entry that the group's last operation has made in a project's history, or NULL. */
+const Pb__DataChange *history_view_find_for_group(const struct store *s, const Pb__VolumeGroup *g);
