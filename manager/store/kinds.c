@@ -165,7 +165,10 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 					  backup_target_name},
 	[PB__KIND__KIND_ALERT] = {"alert", &pb__alert__descriptor, NULL},
 	[PB__KIND__KIND_IMAGE_TAG] = {"image tag", &pb__image_tag__descriptor, NULL},
-	[PB__KIND__KIND_DATA_CHANGE] = {"data change", &pb__data_change__descriptor, NULL, {{data_change_project_hash}}},
+	[PB__KIND__KIND_DATA_CHANGE] = {"data change",
+					&pb__data_change__descriptor,
+					NULL,
+					{{data_change_project_hash}}},
 };
 
 #define X(KIND, name, type)                                                \

@@ -223,8 +223,8 @@ const Pb__DataChange *history_view_find_for_group(const struct store *s, const P
 
 	if (op->id == 0 || op->is_move || g->state != PB__GROUP_STATE__GROUP_STEADY)
 		return NULL;
-	for (const Pb__DataChange *e; (e = (const Pb__DataChange *)store_next(
-					       s, PB__KIND__KIND_DATA_CHANGE, &it)) != NULL;)
+	for (const Pb__DataChange *e;
+	     (e = (const Pb__DataChange *)store_next(s, PB__KIND__KIND_DATA_CHANGE, &it)) != NULL;)
 		if (e->operation_id == op->id && *e->project != 0)
 			return e;
 	return NULL;

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "manager/store/store.h"
-#include "proto/volume.pb-c.h"
+#include "proto/control.pb-c.h"
 
 /** Says what the entry did, and whether it can be undone. The caller frees the result. */
 Pb__HistoryItem *history_view_describe(const struct store *s, const Pb__DataChange *e);
