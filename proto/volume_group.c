@@ -62,6 +62,7 @@ bool group_find_backup_result(const Pb__VolumeGroup *g, uint64_t run, Pb__Backup
 	ret->error = b->error;
 	ret->snapshot = b->snapshot;
 	ret->instant_ms = b->instant_ms;
+	ret->ended_ms = b->ended_ms;
 	ret->joint = b->joint;
 	ret->failed_commands = b->failed_commands;
 	ret->n_failed_commands = b->n_failed_commands;

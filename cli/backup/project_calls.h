@@ -2,6 +2,7 @@
 #pragma once
 
 #include "cli/client/client.h"
+#include "cli/client/group_poll.h"
 #include "cli/client/reporter.h"
 
 /**
@@ -11,12 +12,6 @@
 int project_list_backups(struct client *client, const struct reporter *out, const char *stack,
 			 const char *target, Pb__StackBackupsReply **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
-/**
- * Frees *status, waits briefly, and asks for the group. Waits for a new leader if necessary. If
- * `operation_id` is not 0, it finds the group that has taken this one over.
- */
-int group_poll(struct client *client, uint64_t group_id, uint64_t operation_id,
-	       Pb__VolumeStatusReply **status, struct sw_error *err) SW_MUST_CHECK;
 
 struct utc_text {
 	char text[32];

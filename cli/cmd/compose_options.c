@@ -126,6 +126,7 @@ const struct cli_option up_options[] = {
 	{"no-color", 0, NULL, "Use no color on a terminal"},
 	QUIET_STEPS,
 	REFUSE_RISKS,
+	NO_BACKUP,
 	YES_TO_RISKS,
 	{0},
 };
@@ -212,6 +213,7 @@ const struct cli_option compose_create_options[] = {
 	{"dry-run", 0, NULL, "Only show what would change"},
 	{"quiet-pull", 0, NULL, "Accepted for compatibility; pulls show no progress"},
 	REFUSE_RISKS,
+	NO_BACKUP,
 	YES_TO_RISKS,
 	{0},
 };
@@ -332,6 +334,7 @@ const struct cli_option compose_run_options[] = {
 	{"use-aliases", 0, NULL, "Answer to the service's names"},
 	{"volume", 'v', "SOURCE:TARGET", "Mount a volume, or a path of the node (can be repeated)"},
 	REFUSE_RISKS,
+	NO_BACKUP,
 	YES_TO_RISKS,
 	{0},
 };
@@ -340,6 +343,7 @@ const struct cli_option compose_scale_options[] = {
 	{"no-deps", 0, NULL, "Do not deploy the services' dependencies"},
 	{"dry-run", 0, NULL, "Only show what would change"},
 	REFUSE_RISKS,
+	NO_BACKUP,
 	YES_TO_RISKS,
 	{0},
 };

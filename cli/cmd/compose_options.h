@@ -52,6 +52,10 @@
 	{                                                                                          \
 		"refuse-risks", 0, NULL, "If the plan has a risk, change nothing, and exit with 7" \
 	}
+#define NO_BACKUP                                                                                  \
+	{                                                                                          \
+		"no-backup", 0, NULL, "Deploy without the backup that \"before: deploy\" asks for" \
+	}
 #define YES_TO_RISKS                                                                      \
 	{                                                                                 \
 		"yes", 'y', NULL, "Go on without a question, even if the plan has a risk" \

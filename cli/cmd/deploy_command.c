@@ -49,6 +49,7 @@ void deploy_command_init(struct deploy_command *c, struct cli *cli, struct compo
 	intent->carries_data = cli_shared_flag(cli, "carry-data");
 	intent->carries = c->carries = cli_shared_values(cli, "carry");
 	intent->refuses_risks = cli_shared_flag(cli, "refuse-risks");
+	intent->skips_backup = cli_shared_flag(cli, "no-backup");
 	intent->prunes_files = cli_shared_flag(cli, "prune-files");
 	intent->resets = c->resets;
 	/* No command runs with an invalid one. */

@@ -144,6 +144,12 @@ static void convert_project_backup(struct converter *c, Pb__VolumePolicy *p)
 	if (!p->backup->instant_per_node && !sw_streq(instant, "project"))
 		converter_report_error(c, yaml_get(backup, "instant"), &path, "instant",
 				       "expected project or node");
+	const char *before = yaml_get_text(backup, "before");
+
+	p->backup->before_deploy = before != NULL;
+	if (before != NULL && !sw_streq(before, "deploy"))
+		converter_report_error(c, yaml_get(backup, "before"), &path, "before",
+				       "expected deploy");
 	p->max_pause_ms = convert_period(c, backup, "max_pause", 0, &path);
 }
 

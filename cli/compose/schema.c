@@ -153,7 +153,9 @@ SECTION(backup, "x-backup", {"to", TYPE_TEXT, REQUIRED, NOTE("the name of a back
 	{"cron", TYPE_TEXT, NOTE("defaults to midnight")},
 	{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},
 	{"keep", TYPE_OBJECT, SUBSECTION(backup_keep),
-	 NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly")});
+	 NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly")},
+	{"before", TYPE_TEXT,
+	 REFUSE("the backup before a deploy is of the whole project: put it in x-swarm-backup")});
 
 SECTION(project_backup, "x-swarm-backup",
 	{"to", TYPE_TEXT, REQUIRED, NOTE("the name of a backup target")},
@@ -161,6 +163,8 @@ SECTION(project_backup, "x-swarm-backup",
 	{"timezone", TYPE_TEXT, NOTE("defaults to UTC")},
 	{"keep", TYPE_OBJECT, SUBSECTION(backup_keep),
 	 NOTE("by default 24 hours of runs, 7 daily, 4 weekly and 6 monthly")},
+	{"before", TYPE_TEXT,
+	 NOTE("deploy: also backs up before each deploy that changes a service")},
 	{"instant", TYPE_TEXT, NOTE("project (the default), or node for an instant on each node")},
 	{"max_pause", TYPE_DURATION, NOTE("the x-max-pause of all data that has none")});
 

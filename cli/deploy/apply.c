@@ -50,6 +50,7 @@ struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *requ
 		terms->one_off = msg_clone_of(Pb__ServiceSpec, d->one_off);
 	if (former != NULL)
 		msg_add_str(&terms->former_stacks, &terms->n_former_stacks, former);
+	terms->skips_backup = d->intent->skips_backup;
 	ask_for_obstacles(d, terms);
 	return (struct review){
 		.client = d->client,

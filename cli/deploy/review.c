@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/deploy/backup_first.h"
 #include "cli/deploy/carry_check.h"
 #include "cli/deploy/risk_facts.h"
 #include "cli/output/question.h"
@@ -56,6 +57,7 @@ static int call_leader(struct review *r, bool is_dry_run, Pb__StackApplyReply **
 	if (r->plan != NULL)
 		return r->plan(r, reply, err);
 	if (deploy != NULL) {
+		terms_of(r)->takes_backups = true;
 		deploy->dry_run = is_dry_run;
 		deploy->risk_terms = r->terms;
 	} else {
@@ -400,6 +402,20 @@ static int fail_as_restless(struct sw_error *err)
 		       "nothing was changed, because the plan's risks keep changing: try again");
 }
 
+static bool wants_backup(const struct review *r, const Pb__StackApplyReply *reply)
+{
+	return as_deploy(r) != NULL && reply->risk_report != NULL &&
+	       reply->risk_report->wants_backup;
+}
+
+static int back_up_if_wanted(struct review *r, const Pb__StackApplyReply *reply,
+			     struct sw_error *err)
+{
+	if (!wants_backup(r, reply))
+		return 0;
+	return backup_first_take(r, as_deploy(r)->spec->name, reply->risk_report, err);
+}
+
 int review_settle(struct review *r, struct sw_error *err)
 {
 	sw_automsg Pb__StackApplyReply *plan = NULL;
@@ -414,7 +430,9 @@ int review_settle(struct review *r, struct sw_error *err)
 		if (r->terms->n_carries > n_carries)
 			continue; /* only a new plan says what is copied */
 		r->is_settled = true;
-		return check_copies(r, plan, /* may_ask */ true, err);
+		if (check_copies(r, plan, /* may_ask */ true, err) != 0)
+			return err->code;
+		return back_up_if_wanted(r, plan, err);
 	}
 	return fail_as_restless(err);
 }
@@ -478,9 +496,13 @@ int review_apply(struct review *r, Pb__StackApplyReply **ret, struct sw_error *e
 			r->terms->holds = false;
 			if (call_leader(r, /* is_dry_run */ false, ret, err) != 0)
 				return err->code;
+		}
+		if (!is_held(*ret)) {
 			finish(r, *ret);
 			return 0;
 		}
+		if (back_up_if_wanted(r, *ret, err) != 0)
+			return err->code;
 	}
 	return fail_as_restless(err);
 }

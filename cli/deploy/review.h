@@ -35,6 +35,7 @@ struct review {
 
 	bool only_plans; /* so obstacles are reported, and nothing is done about them */
 	unsigned n_fact_rounds;
+	unsigned n_backups;
 	bool is_settled; /* on a dry run */
 };
 /** The request points to the terms until then. */
@@ -46,8 +47,8 @@ int review_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *er
 /** Deals with the obstacles of a dry run, for a caller that makes the real call in another way. */
 int review_clear_obstacles(struct review *r, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Decides on a dry run, and checks the room for any copies. Call this before changing something that
- * the managers would not undo if they refused the deploy.
+ * Decides on a dry run, checks the room for any copies, and takes the backup that the leader wants. Call
+ * this before changing something that the managers would not undo if they refused the deploy.
  */
 int review_settle(struct review *r, struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -25,6 +25,7 @@ struct deployment {
 	const Pb__Stack *old; /* NULL for a new stack */
 	uint64_t stack_id;
 	bool is_rollback;
+	bool is_release;                   /* one that a backup target has kept */
 	const Pb__StackGeneration *target; /* of a rollback, or NULL */
 	int64_t keep_before_ms;            /* what was created earlier is not pruned */
 	struct stack_index index;

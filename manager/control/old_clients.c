@@ -1,6 +1,8 @@
 #include "manager/control/old_clients.h"
 
+#include "manager/control/deploy_backup.h"
 #include "manager/store/features.h"
+#include "proto/deploy/plan.h"
 #include "proto/msg.h"
 #include "proto/secret_env.h"
 
@@ -81,4 +83,17 @@ int old_client_complete_deploy(const struct store *s, Pb__StackApplyRequest *r,
 	if (!r->knows_project_standby)
 		keep_project_standby(stack, r->spec);
 	return 0;
+}
+
+void old_client_keep_backup_before_deploy(const struct store *s, Pb__StackApplyRequest *r,
+					  Pb__StackApplyReply *reply)
+{
+	bool knows_key = r->risk_terms != NULL && r->risk_terms->takes_backups;
+
+	if (!knows_key && deploy_backup_keep_key(s, r->spec))
+		plan_warn_about_command(
+			reply,
+			"%s keeps \"before: deploy\" in its x-swarm-backup, because "
+			"only swarmctl 0.6 or later can remove that",
+			r->spec->name);
 }

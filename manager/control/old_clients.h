@@ -14,3 +14,6 @@
  */
 int old_client_complete_deploy(const struct store *s, Pb__StackApplyRequest *r,
 			       struct sw_error *err) SW_MUST_CHECK;
+/** Likewise adds "before: deploy", which no client before release 0.6 can send, and warns of that. */
+void old_client_keep_backup_before_deploy(const struct store *s, Pb__StackApplyRequest *r,
+					  Pb__StackApplyReply *reply);

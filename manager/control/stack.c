@@ -10,6 +10,7 @@
 #include "manager/certs/requests.h"
 #include "manager/control/compose_checks.h"
 #include "manager/control/compose_labels.h"
+#include "manager/control/deploy_backup.h"
 #include "manager/control/image_tags.h"
 #include "manager/control/kept.h"
 #include "manager/control/lasting_retention.h"
@@ -218,11 +219,12 @@ static void complete_changes(struct deployment *d)
 
 /* A dry run takes exactly the same steps, so its plan is that of the real deploy. */
 static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackApplyRequest *r,
-		       const Pb__StackGeneration *target, Pb__StackApplyReply *reply,
-		       struct sw_error *err)
+		       const Pb__StackGeneration *target, bool is_release,
+		       Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	sw_auto(deployment) struct deployment d = deployment_make(c, tx, r, target, reply);
 
+	d.is_release = is_release;
 	if (check_stack(&d, err) != 0 || make_changes(&d, err) != 0)
 		return err->code;
 	redeploy_order_updates(&d);
@@ -264,8 +266,8 @@ static uint64_t stack_digest(const struct store *store, const char *name)
  * edits r->spec. For a rollback, `target` is the generation to return to; otherwise it is NULL.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, Pb__StackApplyRequest *r,
-			 const Pb__StackGeneration *target, Pb__StackApplyReply *reply,
-			 struct sw_error *err)
+			 const Pb__StackGeneration *target, bool is_release,
+			 Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	const char *name = r->spec->name;
 
@@ -276,10 +278,11 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, Pb__StackApplyR
 	if (stack_merge(c, r, /* is_rollback */ target != NULL, reply, err) != 0)
 		return err->code;
 	if (!r->dry_run)
-		return apply_stack(c, tx, r, target, reply, err);
+		return apply_stack(c, tx, r, target, is_release, reply, err);
 	reply->stack_digest = stack_digest(c->env.store, name);
 	struct store_tx *draft_tx = store_tx_new(c->env.store, store_tx_now(tx));
-	int rc = apply_stack(c, draft_tx, r, target, reply, err) ?: ctl_check_tx(c, draft_tx, err);
+	int rc = apply_stack(c, draft_tx, r, target, is_release, reply, err)
+			 ?: ctl_check_tx(c, draft_tx, err);
 
 	store_tx_free(draft_tx);
 	return rc;
@@ -311,6 +314,9 @@ static void keep_retention(const struct store_tx *tx, Pb__StackSpec *earlier,
 		msg_add_str(&reply->notes, &reply->n_notes,
 			    "The larger of each \"keep\" stays in force, so that no later backup "
 			    "is removed");
+	if (deploy_backup_keep_key(store_tx_get_store(tx), earlier))
+		msg_add_str(&reply->notes, &reply->n_notes,
+			    "The \"before: deploy\" of x-swarm-backup stays in force");
 }
 
 static int deploy(struct control *c, struct store_tx *tx, const Pb__StackApplyRequest *r,
@@ -334,8 +340,10 @@ static int deploy(struct control *c, struct store_tx *tx, const Pb__StackApplyRe
 		keep_retention(tx, request.spec, reply);
 	else
 		rc = old_client_complete_deploy(c->env.store, &request, err);
+	if (rc == 0 && !is_release)
+		old_client_keep_backup_before_deploy(c->env.store, &request, reply);
 	if (rc == 0)
-		rc = apply_or_plan(c, tx, &request, /* target */ NULL, reply, err);
+		rc = apply_or_plan(c, tx, &request, /* target */ NULL, is_release, reply, err);
 	free_spec_with_secrets(request.spec);
 	return rc;
 }
@@ -386,7 +394,7 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 						    .dry_run = r->dry_run,
 						    .risk_terms = r->risk_terms,
 						    .expected_digest = r->expected_digest},
-			   target, result, err);
+			   target, /* is_release */ false, result, err);
 	free_spec_with_secrets(spec);
 	return rc;
 }

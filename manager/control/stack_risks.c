@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/deploy_backup.h"
 #include "manager/control/obstacles.h"
 #include "manager/control/scoped_writes.h"
 #include "manager/control/take_over.h"
@@ -164,9 +165,17 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 	bool is_obstructed = d->terms.holds && d->review.report->n_obstacles > 0;
 	bool is_held = !d->request->dry_run && (is_obstructed || review_holds(&d->review));
 
+	if (deploy_backup_check(d, err) != 0)
+		return err->code;
+	/* The backup comes last, or it would age while a person reads the risks. */
+	if (is_held)
+		d->review.report->wants_backup = false;
+	is_held |= !d->request->dry_run && d->review.report->wants_backup;
 	d->reply->risk_report = review_finish(&d->review);
-	if (!is_held)
+	if (!is_held) {
+		deploy_backup_report_entry(d);
 		return 0;
+	}
 	/* Nobody is asked about a deploy that would then be refused. */
 	if (ctl_check_tx(d->control, d->tx, err) != 0)
 		return err->code;

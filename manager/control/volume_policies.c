@@ -128,6 +128,8 @@ static int check_policy(const struct control *c, const struct sw_strmap *sources
 			       SYNC_SIZE_MIN >> 20, SYNC_SIZE_MAX >> 30);
 	if (p->sync_size != 0 && p->standby_every_ms != 0)
 		return sw_fail(err, SW_EINVAL, "x-standby: expected sync or every, but not both");
+	if (p->backup != NULL && p->backup->before_deploy)
+		return sw_fail(err, SW_EINVAL, "x-backup: only x-swarm-backup can have \"before\"");
 	if (check_users(sources, p, err) != 0)
 		return sw_wrap(err, "can't have a backup or a standby");
 	return p->backup != NULL && check_backup_policy(c, p->backup, err) != 0

@@ -448,7 +448,7 @@ static const struct outside_rule rules[] = {
 	{&pb__volume_spec__descriptor, "name labels", .examined = "driver driver_opts", examine_volume},
 	{&pb__volume_policy__descriptor, "backup project standby_project",
 	 .examined = "source standby_every_ms max_pause_ms sync_size is_default", examine_policy},
-	{&pb__backup_policy__descriptor, "instant_per_node",
+	{&pb__backup_policy__descriptor, "instant_per_node before_deploy",
 	 .examined = "target cron timezone keep_last keep_hourly keep_daily keep_weekly keep_monthly "
 		     "keep_yearly", examine_backup},
 	{&pb__placement__descriptor, "spread max_replicas_per_node platforms image_platforms",

@@ -367,6 +367,9 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 	int rc = store_require_feature(store_tx_get_store(tx), FEATURE_PROJECT_BACKUPS,
 				       "a project's backup", err);
 
+	if (rc == 0 && r->is_before_deploy)
+		rc = store_require_feature(store_tx_get_store(tx), FEATURE_UNDO,
+					   "a backup before a deploy", err);
 	if (rc != 0)
 		return rc;
 	make_groups(tx, names, reply);
@@ -383,8 +386,9 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 	for (size_t i = 0; i < run.groups.n; i++) {
 		Pb__VolumeGroup *g = run.groups.items[i];
 		sw_automsg Pb__BackupPolicy *own = project_find_own_backup(tx, g, r->stack);
+		bool follows_keys = *r->target == 0 || r->is_before_deploy;
 		bool goes_elsewhere =
-			*r->target == 0 && own != NULL && !sw_streq(own->target, run.target);
+			follows_keys && own != NULL && !sw_streq(own->target, run.target);
 
 		if (goes_elsewhere) {
 			volumes_start_backup(tx, g, own->target, /* is_scheduled */ false);
@@ -392,6 +396,8 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 		} else {
 			add_part(&run, g);
 		}
+		/* It expires like a scheduled one, but takes no other's place, and removes none. */
+		row_need_backup(g)->is_extra = r->is_before_deploy;
 	}
 	join_parts(&run);
 	row_set_save(&run.groups, tx);

@@ -479,6 +479,8 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 	int64_t retry_ms = store_tx_now(tx) + BACKUP_RETRY_MS;
 
 	b->is_running = false;
+	if (store_has_feature(store_tx_get_store(tx), FEATURE_UNDO))
+		b->ended_ms = store_tx_now(tx);
 	while (b->n_items > 0)
 		msg_free(&b->items[--b->n_items]->base);
 	drop_retentions(b);

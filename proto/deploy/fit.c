@@ -133,6 +133,8 @@ static int check_volume_policy(const Pb__VolumePolicy *p, uint32_t format, struc
 	if (p->is_default && p->max_pause_ms != 0)
 		return format_require(format, FEATURE_PROJECT_STANDBYS, "a project's max_pause",
 				      err);
+	if (p->backup != NULL && p->backup->before_deploy)
+		return format_require(format, FEATURE_UNDO, "x-swarm-backup.before", err);
 	if (p->backup != NULL && p->backup->instant_per_node)
 		return format_require(format, FEATURE_PROJECT_BACKUPS, "x-swarm-backup.instant",
 				      err);
