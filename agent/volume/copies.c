@@ -1,10 +1,12 @@
 #include "agent/volume/copies.h"
 
+#include "agent/project/marks.h"
 #include "base/assert.h"
 #include "base/blocking.h"
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/id.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
@@ -464,19 +466,62 @@ char *copies_choose_kept_name(const struct copies *c, const char *member, uint64
 	}
 }
 
+static int rename_to_kept(const struct copies *c, const char *member, const char *kept,
+			  struct sw_error *err)
+{
+	sw_auto(place) struct place place = {.dir_fd = -1};
+
+	if (!is_directory(member))
+		return vol_rename(c->volumes, member, kept, NULL, err);
+	if (place_open(c, member, /* create */ false, &place, err) != 0)
+		return SW_EIO;
+	return move(place.dir_fd, place.name, place.dir_fd, strrchr(kept, '/') + 1, err);
+}
+
 int copies_keep(const struct copies *c, const char *member, const char *kept, struct sw_error *err)
 {
 	sw_autofree char *old_stamp = stamp_path(c, is_directory(member) ? member : kept);
-	sw_auto(place) struct place place = {.dir_fd = -1};
-	int rc;
 
-	if (is_directory(member))
-		rc = place_open(c, member, /* create */ false, &place, err)
-			     ?: move(place.dir_fd, place.name, place.dir_fd, strrchr(kept, '/') + 1,
-				     err);
-	else
-		rc = vol_rename(c->volumes, member, kept, NULL, err);
-	return rc ?: copies_remove_file(old_stamp, err);
+	return rename_to_kept(c, member, kept, err) ?: copies_remove_file(old_stamp, err);
+}
+
+/* A volume's stamp goes along when it is renamed, so the mark joins the stamp that it has. */
+static int mark_before_keeping(const struct copies *c, const Pb__GroupMember *m, const char *kept,
+			       struct sw_error *err)
+{
+	sw_automsg Pb__CopyState *stamp = NULL;
+
+	if (is_directory(m->name))
+		stamp = msg_new(&pb__copy_state__descriptor);
+	else if (load_stamp(c, m->name, &stamp, err) != 0)
+		return SW_EIO;
+	stamp->replacing_lineage = m->lineage;
+	stamp->replacing_epoch = m->epoch;
+	return copies_write_stamp(c, is_directory(m->name) ? kept : m->name, stamp, err);
+}
+
+/*
+ * The name of kept data can recur, and the report of that name can be lost. So an undo goes by a mark,
+ * which is on the disk before the data has the name.
+ */
+static int keep_replaced(const struct copies *c, const Pb__GroupMember *m, const char *kept,
+			 struct sw_error *err)
+{
+	Pb__CopyState mark = PB__COPY_STATE__INIT;
+	struct sw_error why;
+
+	/* On a full disk the data is put aside all the same, or its service could not start. */
+	if (mark_before_keeping(c, m, kept, &why) != 0) {
+		sw_warn("can't mark kept data", SW_STR("volume", kept), SW_STR("error", why.msg));
+		return copies_keep(c, m->name, kept, err);
+	}
+	if (is_directory(m->name))
+		return copies_keep(c, m->name, kept, err);
+	if (rename_to_kept(c, m->name, kept, err) != 0)
+		return SW_EIO;
+	mark.replacing_lineage = m->lineage;
+	mark.replacing_epoch = m->epoch;
+	return copies_write_stamp(c, kept, &mark, err);
 }
 
 static int retire(const struct copies *c, const Pb__GroupMember *m, const char *dir,
@@ -508,6 +553,19 @@ static int create(const struct copies *c, const char *member, struct sw_error *e
 	if (rc == 0 && (mkdirat(place.dir_fd, place.name, 0755) != 0 || fsync(place.dir_fd) != 0))
 		return sw_fail_sys(err, errno, "can't create %s", place.path);
 	return rc;
+}
+
+/* Without its mark, the node would conclude that containers have deleted the project's files. */
+static int create_unfilled(const struct copies *c, const char *member, struct sw_error *err)
+{
+	sw_autofree char *dir = copies_side_dir(c, AREA_RESTORED, member);
+	sw_autoclose int fd = -1;
+
+	if (sw_remove_tree(dir, err) != 0 || copies_open_side(dir, &fd, err) != 0)
+		return SW_EIO;
+	if (is_directory(member))
+		mark_as_new(fd, member);
+	return exchange(c, member, dir, /* to_side */ false, err);
 }
 
 /* The rename keeps a crash from leaving half of the files for a task to find. */
@@ -594,7 +652,7 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 		 */
 		*ret_kept = copies_choose_kept_name(
 			c, m->name, f->stamp_epoch < m->epoch ? m->epoch - 1 : f->stamp_epoch);
-		return copies_keep(c, m->name, *ret_kept, err);
+		return keep_replaced(c, m, *ret_kept, err);
 	case PLAN_RETIRE:
 		return retire(c, m, dir, f, instant_ms, err);
 	case PLAN_KEEP_MIRROR:
@@ -606,6 +664,8 @@ int copies_take_step(const struct copies *c, const Pb__GroupMember *m, enum plan
 	case PLAN_ADOPT_KEPT:
 		return adopt_kept(c, m, err);
 	case PLAN_CREATE:
+		if (m->origin == PB__ORIGIN__ORIGIN_KEPT)
+			return create_unfilled(c, m->name, err);
 		return create(c, m->name, err);
 	default: /* Without its state, what a crash leaves of it counts as incomplete. */
 		return copies_write_state(dir, NULL, err) ?: sw_remove_tree(dir, err);

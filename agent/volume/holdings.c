@@ -150,6 +150,21 @@ static Pb__HeldData look(const struct copies *c, const char *name)
 	return item;
 }
 
+/* The item points into `name`. */
+static void read_mark_of_kept(const struct copies *c, const char *name, Pb__HeldData *item)
+{
+	const char *suffix = member_kept_suffix(name);
+	sw_automsg Pb__CopyState *stamp = NULL;
+
+	if (suffix == NULL || strlen(suffix) > SUFFIX_MAX_BYTES || item->is_gone)
+		return;
+	if (copies_read_stamp(c, name, &stamp, NULL) != 0 || stamp->replacing_lineage == 0)
+		return;
+	item->own_suffix = (char *)suffix;
+	item->replacing_lineage = stamp->replacing_lineage;
+	item->replacing_epoch = stamp->replacing_epoch;
+}
+
 bool holdings_has_data(const struct copies *c, const char *name)
 {
 	const Pb__HeldData item = look(c, name);
@@ -180,6 +195,7 @@ Pb__DataInventory *holdings_survey(const struct copies *c)
 
 		item.is_empty |= has_options(c, names.entries[i].key);
 		item.kept_suffix = sw_strmap_get(&kept, names.entries[i].key) ?: "";
+		read_mark_of_kept(c, names.entries[i].key, &item);
 		if (inventory->is_complete || held_data_has_files(&item))
 			msg_add(&inventory->items, &inventory->n_items, msg_clone(&item.base));
 	}

@@ -32,6 +32,8 @@ static enum plan_step step_to_fill(const Pb__GroupMember *m, const struct copy_f
 		return is_complete(m, &f->restored) && f->restored.epoch == m->epoch
 			       ? PLAN_ADOPT_RESTORED
 			       : PLAN_COPY;
+	if (m->origin == PB__ORIGIN__ORIGIN_KEPT && *m->kept_name == 0)
+		return PLAN_CREATE;
 	if (m->origin == PB__ORIGIN__ORIGIN_KEPT)
 		return f->has_kept ? PLAN_ADOPT_KEPT : PLAN_MISSING;
 	if (is_complete(m, &f->mirror))

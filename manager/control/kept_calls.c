@@ -121,6 +121,7 @@ static int deploy(struct load *load, struct sw_error *err)
 	release_free(release);
 	if (rc != 0)
 		return rc;
+	request->operation_id = load->request->operation_id;
 	if (load->purpose == PURPOSE_PLAN) {
 		request->dry_run = true;
 		request->risk_terms = take_ptr(&load->request->risk_terms);

@@ -4,6 +4,7 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/data/history.h"
 #include "manager/store/features.h"
 #include "proto/container.h"
 #include "proto/image_name.h"
@@ -69,19 +70,23 @@ static void add_undeclared_files(const struct store_tx *tx, uint64_t stack_id, P
 	add_undeclared(tx, stack_id, spec, PB__KIND__KIND_CONFIG);
 }
 
+static void set_content(Pb__SecretSpec *file, const Pb__SecretSpec *from)
+{
+	if (file->data.len > 0)
+		sw_wipe(file->data.data, file->data.len);
+	free(file->data.data);
+	file->data =
+		(ProtobufCBinaryData){from->data.len, sw_memdup(from->data.data, from->data.len)};
+}
+
 static void renew(const struct store_tx *tx, uint64_t stack_id, struct file_list files)
 {
 	for (size_t i = 0; i < *files.n; i++) {
 		Pb__SecretSpec *deployed = (*files.specs)[i];
 		const Pb__SecretSpec *now = find_own_file(tx, stack_id, files.kind, deployed->name);
 
-		if (now == NULL || now->data.len == 0)
-			continue;
-		if (deployed->data.len > 0)
-			sw_wipe(deployed->data.data, deployed->data.len);
-		free(deployed->data.data);
-		deployed->data = (ProtobufCBinaryData){now->data.len,
-						       sw_memdup(now->data.data, now->data.len)};
+		if (now != NULL && now->data.len > 0)
+			set_content(deployed, now);
 	}
 }
 
@@ -90,6 +95,37 @@ static void renew_files(const struct store_tx *tx, uint64_t stack_id, Pb__StackS
 {
 	renew(tx, stack_id, list_files(spec, PB__KIND__KIND_SECRET));
 	renew(tx, stack_id, list_files(spec, PB__KIND__KIND_CONFIG));
+}
+
+/* A file that has been replaced since has a tilde and its ID after its name. */
+static bool had_name(const Pb__Secret *file, const char *name)
+{
+	const char *rest = sw_skip_prefix(file->spec->name, name);
+
+	return rest != NULL && (*rest == 0 || *rest == '~');
+}
+
+static void take_files_of(const struct store *s, const Pb__DataChange *entry,
+			  struct file_list files)
+{
+	for (size_t i = 0; i < entry->n_file_ids; i++) {
+		const Pb__Secret *file =
+			(const Pb__Secret *)store_get(s, files.kind, entry->file_ids[i]);
+
+		for (size_t k = 0; file != NULL && file->spec->data.len > 0 && k < *files.n; k++)
+			if (had_name(file, (*files.specs)[k]->name))
+				set_content((*files.specs)[k], file->spec);
+	}
+}
+
+void release_take_files_before(const struct store *s, uint64_t number, Pb__StackSpec *spec)
+{
+	const Pb__DataChange *entry = history_find(s, spec->name, number);
+
+	if (entry == NULL)
+		return;
+	take_files_of(s, entry, list_files(spec, PB__KIND__KIND_SECRET));
+	take_files_of(s, entry, list_files(spec, PB__KIND__KIND_CONFIG));
 }
 
 /* ---- names ---- */

@@ -36,3 +36,5 @@ void release_uses_fini(struct release_uses *uses);
 /** Makes the request that deploys the release, whose spec it takes. The caller frees *ret. */
 int release_make_request(const struct store *s, const char *stack, Pb__KeptRelease *release,
 			 Pb__StackApplyRequest **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Gives the spec's secrets and configs the contents that they had just before that entry of the history. */
+void release_take_files_before(const struct store *s, uint64_t number, Pb__StackSpec *spec);

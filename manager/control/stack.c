@@ -19,6 +19,7 @@
 #include "manager/control/plan.h"
 #include "manager/control/project_record.h"
 #include "manager/control/redeploy.h"
+#include "manager/control/releases.h"
 #include "manager/control/scoped_writes.h"
 #include "manager/control/secret_variables.h"
 #include "manager/control/service_action.h"
@@ -30,6 +31,7 @@
 #include "manager/data/project_review.h"
 #include "manager/store/features.h"
 #include "manager/volumes/carry_plan.h"
+#include "manager/volumes/joint_restore.h"
 #include "manager/volumes/reunion.h"
 #include "proto/msg.h"
 
@@ -217,6 +219,17 @@ static void complete_changes(struct deployment *d)
 		image_tags_follow_deploy(d->control, d->tx, d->spec->services[i]);
 }
 
+static int take_awaited_release(struct deployment *d, struct sw_error *err)
+{
+	const Pb__StackApplyRequest *r = d->request;
+
+	if (r->operation_id == 0 || r->dry_run)
+		return 0;
+	if (d->control->writer != NULL && d->control->writer->is_scoped)
+		return sw_fail(err, SW_EDENIED, "only a full operator can go on with a restore");
+	return joint_restore_take_release(d->tx, d->spec->name, r->operation_id, err);
+}
+
 /* A dry run takes exactly the same steps, so its plan is that of the real deploy. */
 static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackApplyRequest *r,
 		       const Pb__StackGeneration *target, bool is_release,
@@ -228,7 +241,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	if (check_stack(&d, err) != 0 || make_changes(&d, err) != 0)
 		return err->code;
 	redeploy_order_updates(&d);
-	if (reunite_services(&d, err) != 0)
+	if (take_awaited_release(&d, err) != 0 || reunite_services(&d, err) != 0)
 		return err->code;
 	complete_changes(&d);
 	plan_describe(&d);
@@ -385,6 +398,8 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 	msg_add(&result->notes, &result->n_notes,
 		sw_asprintf("Returning to generation %llu",
 			    (unsigned long long)target->generation));
+	if (r->undoes != 0)
+		release_take_files_before(c->env.store, r->undoes, spec);
 	keep_retention(tx, spec, result);
 	kept_note_rollback(c->env.store, target, result);
 	rc = apply_or_plan(c, tx,
@@ -393,6 +408,7 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 						    .prune = true,
 						    .dry_run = r->dry_run,
 						    .risk_terms = r->risk_terms,
+						    .operation_id = r->operation_id,
 						    .expected_digest = r->expected_digest},
 			   target, /* is_release */ false, result, err);
 	free_spec_with_secrets(spec);

@@ -30,6 +30,23 @@ static void add_ids(struct sweep *sweep, uint64_t stack_id, const uint64_t *ids,
 				sweep);
 }
 
+/* An undo returns to the files of its entry's moment, for as long as the generation is there. */
+static void add_ids_of_history(struct sweep *sweep, uint64_t stack_id)
+{
+	const struct store *s = sweep->orch->store;
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_DATA_CHANGE, &it)) != NULL;) {
+		const Pb__DataChange *e = (const Pb__DataChange *)o;
+		const Pb__StackGeneration *g = (const Pb__StackGeneration *)store_get(
+			s, PB__KIND__KIND_STACK_GENERATION, e->generation_id);
+
+		if (g != NULL && g->stack_id == stack_id)
+			add_ids(sweep, stack_id, e->file_ids, e->n_file_ids);
+	}
+}
+
 static bool is_used_by_generation(struct sweep *sweep, uint64_t stack_id, uint64_t object_id)
 {
 	bool was_read = ordered_map_set(&sweep->of_generations, ordered_map_id_key(stack_id),
@@ -41,6 +58,8 @@ static bool is_used_by_generation(struct sweep *sweep, uint64_t stack_id, uint64
 		add_ids(sweep, stack_id, g->secret_ids, g->n_secret_ids);
 		add_ids(sweep, stack_id, g->config_ids, g->n_config_ids);
 	}
+	if (!was_read)
+		add_ids_of_history(sweep, stack_id);
 	return ordered_map_has(&sweep->of_generations, ordered_map_pair_key(stack_id, object_id));
 }
 

@@ -226,6 +226,7 @@ int carry_begin(struct store_tx *tx, const struct carry *carry, uint64_t *ret_gr
 	g = row_load(tx, members_unite(tx, &(struct gathering){from->node_id, &copy, 1}));
 	m = (Pb__GroupMember *)group_find_member(g, to);
 	SW_ASSERT(m != NULL);
+	msg_set_str(&m->copy_from, from->name);
 	record_in_history(tx, carry, m, find_node_of_replaced(tx, g, to));
 	m->origin = PB__ORIGIN__ORIGIN_COPY;
 	displace_other_copies(tx, g, to);
@@ -234,7 +235,6 @@ int carry_begin(struct store_tx *tx, const struct carry *carry, uint64_t *ret_gr
 	m->copy_ms = store_tx_now(tx);
 	continue_series(tx, m, from->name);
 	msg_set_str(&m->host_path, carry->own_path);
-	msg_set_str(&m->copy_from, from->name);
 	row_add_event(tx, g, "carry", "%s gets the files of %s", new_name, old_name);
 	row_save(tx, g);
 	*ret_group_id = g->id;

@@ -6,6 +6,7 @@
 #include "manager/sched/holders.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/first_use.h"
+#include "manager/volumes/joint_restore.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/sync.h"
 #include "proto/node_fault.h"
@@ -295,7 +296,8 @@ static void reconcile_group(struct groups *groups, struct store_tx *tx, uint64_t
 	look_for_newer_data(groups, tx, g);
 	members_split_if_apart(tx, g);
 	members_gather_group(tx, g, &v.gathering);
-	if (g->n_members > 0)
+	/* The release may bring another policy, whose mirrors would have the data staged anew. */
+	if (g->n_members > 0 && !joint_restore_must_switch(g))
 		upkeep_reconcile(&v);
 	if (g->state != PB__GROUP_STATE__GROUP_STEADY && g->operation->n_joint_ids > 0)
 		joint_restore_reconcile(&v);

@@ -1,14 +1,17 @@
 /*
  * Takes the groups of a project's restore through their states together. Whichever of them the pass
  * comes to acts for all, in one transaction, so that they all switch to the restored data or none does.
- * A project's promotion is the same, with the standbys as data that is staged already.
+ * A project's promotion is the same, with the standbys as data that is staged already. So is an undo
+ * that puts kept data back.
  */
+#include "manager/volumes/joint_restore.h"
+
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/held_stacks.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/reconcile.h"
-#include "manager/volumes/row_set.h"
 #include "proto/task_state.h"
 
 enum { RECHECK_MS = 100, STOPPING_MAX_MINUTES = 30 };
@@ -66,7 +69,8 @@ static bool promotes_only_lost_data(const struct group_view *v, const struct row
 	for (size_t i = 0; i < parts->n; i++)
 		if (row_primary_can_serve(v->store, parts->items[i]))
 			return false;
-	return v->g->state == PB__GROUP_STATE__GROUP_PROMOTING && v->g->operation->stopped_ms == 0;
+	return v->g->state == PB__GROUP_STATE__GROUP_PROMOTING &&
+	       v->g->operation->stopped_ms == 0 && v->g->operation->undoes == 0;
 }
 
 /* ---- stopping the project ---- */
@@ -83,6 +87,28 @@ static bool may_be_running(const struct store *s, const Pb__Task *t)
 	return n != NULL && n->state != PB__NODE_STATE__NODE_DOWN;
 }
 
+static bool has_running_task(const struct store *s, const Pb__Service *service)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_service_task(s, service->id, &it)) != NULL;)
+		if (may_be_running(s, t))
+			return true;
+	return false;
+}
+
+/* A service that the release has just removed must not get to see the other data either. */
+static const Pb__Service *find_running_removed(const struct group_view *v, const Pb__Stack *stack)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Service *s;
+	     stack != NULL && (s = store_next_stack_service(v->store, stack->id, &it)) != NULL;)
+		if (s->removing && !s->one_off && has_running_task(v->store, s))
+			return s;
+	return NULL;
+}
+
 /* Returns a service that may still be running, or NULL. A deploy may add services meanwhile. */
 static const Pb__Service *hold_services(struct group_view *v)
 {
@@ -92,8 +118,6 @@ static const Pb__Service *hold_services(struct group_view *v)
 	struct store_iter services = {0};
 
 	for (const Pb__Service *s; (s = project_next_service(v->tx, stack, &services)) != NULL;) {
-		struct store_iter tasks = {0};
-
 		if (s->held_by_group_id != op->joint_ids[0]) {
 			Pb__Service *edited = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, s->id);
 
@@ -101,12 +125,10 @@ static const Pb__Service *hold_services(struct group_view *v)
 			edited->restarts_in_order = true;
 			s = edited;
 		}
-		for (const Pb__Task *t;
-		     (t = store_next_service_task(v->store, s->id, &tasks)) != NULL;)
-			if (may_be_running(v->store, t))
-				running = s;
+		if (has_running_task(v->store, s))
+			running = s;
 	}
-	return running;
+	return running ?: find_running_removed(v, stack);
 }
 
 static void give_up_all(const struct group_view *v, const struct row_set *parts, const char *why)
@@ -125,6 +147,8 @@ static void switch_all(const struct group_view *v, const struct row_set *parts)
 	for (size_t i = 0; i < parts->n; i++) {
 		struct group_view part = view_of(v, parts->items[i]);
 
+		/* It may have been canceled too late. */
+		msg_set_str(&part.g->operation->error, "");
 		operation_switch_primary(&part);
 	}
 	if (is_restore)
@@ -161,13 +185,33 @@ static void stop_and_switch(struct group_view *v, const struct row_set *parts)
 	give_up_all(v, parts, why);
 }
 
+/*
+ * The release is deployed, so there is no way back to the present data. If a node has failed, its
+ * services wait for it, as they would a moment after the switch.
+ */
+static void switch_under_release(struct group_view *v, const struct row_set *parts,
+				 bool has_obstacle)
+{
+	const Pb__Service *running = hold_services(v);
+	bool awaits_data = !is_all_staged(parts) && !has_obstacle;
+	bool is_overdue =
+		v->now_ms >= v->g->operation->stopped_ms + STOPPING_MAX_MINUTES * 60 * 1000LL;
+
+	if (is_overdue || (running == NULL && !awaits_data))
+		switch_all(v, parts);
+	else
+		group_view_has_reached(v, (v->now_ms / RECHECK_MS + 1) * RECHECK_MS);
+}
+
 void joint_restore_reconcile(struct group_view *v)
 {
 	sw_auto(row_set) struct row_set parts = {.borrowed = v->g};
 	sw_autofree char *obstacle = load_parts(v, &parts);
 	Pb__VolumeGroup *g = v->g;
 
-	if (obstacle != NULL)
+	if (joint_restore_must_switch(g))
+		switch_under_release(v, &parts, obstacle != NULL);
+	else if (obstacle != NULL)
 		give_up_all(v, &parts, obstacle);
 	else if (g->state == PB__GROUP_STATE__GROUP_UNPACKING && g->operation->step_is_done)
 		row_set_state(g, PB__GROUP_STATE__GROUP_COPYING, v->now_ms);
@@ -176,4 +220,73 @@ void joint_restore_reconcile(struct group_view *v)
 	else if (g->operation->stopped_ms != 0 || is_all_staged(&parts))
 		stop_and_switch(v, &parts);
 	row_set_save(&parts, v->tx);
+}
+
+/* ---- for requests ---- */
+
+bool joint_restore_must_switch(const Pb__VolumeGroup *g)
+{
+	return g->state != PB__GROUP_STATE__GROUP_STEADY && g->operation->has_release;
+}
+
+const Pb__VolumeGroup *joint_restore_next_group(const struct store *s, const char *project,
+						struct store_iter *it)
+{
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, it)) != NULL;) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+		bool is_undoing =
+			g->state != PB__GROUP_STATE__GROUP_STEADY && g->operation->undoes != 0;
+
+		if ((group_is_restoring(g) || is_undoing) &&
+		    sw_streq(g->operation->project, project))
+			return g;
+	}
+	return NULL;
+}
+
+void joint_restore_join(const struct row_set *groups)
+{
+	for (size_t i = 0; i < groups->n; i++) {
+		Pb__GroupOperation *op = groups->items[i]->operation;
+
+		SW_ASSERT(op->n_joint_ids == 0);
+		op->id = groups->items[0]->operation->id;
+		op->joint_ids = sw_new_n(uint64_t, groups->n);
+		for (; op->n_joint_ids < groups->n; op->n_joint_ids++)
+			op->joint_ids[op->n_joint_ids] = groups->items[op->n_joint_ids]->id;
+	}
+}
+
+int joint_restore_take_release(struct store_tx *tx, const char *project, uint64_t operation_id,
+			       struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(tx);
+	const Pb__VolumeGroup *stored =
+		joint_restore_next_group(s, project, &(struct store_iter){0});
+
+	if (stored == NULL || stored->operation->id != operation_id ||
+	    !stored->operation->awaits_release)
+		return sw_fail(err, SW_EPRECOND, "the data of %.100s no longer waits for a release",
+			       project);
+	sw_automsg Pb__VolumeGroup *g = row_load(tx, stored->id);
+	struct group_view v = {tx, s, .g = g, .now_ms = store_tx_now(tx), .wake_at_ms = INT64_MAX};
+	sw_auto(row_set) struct row_set parts = {.borrowed = g};
+	sw_autofree char *obstacle = load_parts(&v, &parts);
+
+	if (obstacle != NULL)
+		return sw_fail(err, SW_EPRECOND, "%s", obstacle);
+	if (g->operation->stopped_ms == 0 || !is_all_staged(&parts))
+		return sw_fail(err, SW_EUNAVAIL, "the data of %.100s is not ready yet", project);
+	for (size_t i = 0; i < parts.n; i++) {
+		parts.items[i]->operation->awaits_release = false;
+		parts.items[i]->operation->has_release = true;
+	}
+	/* Only this transaction can still see the release that has run until now. */
+	const struct history_change change = operation_describe_change(g);
+
+	history_need_entry(tx, &change);
+	row_set_save(&parts, tx);
+	row_save(tx, g);
+	return 0;
 }

@@ -14,8 +14,16 @@
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/sync.h"
+#include "proto/held_data.h"
 
 enum { COPYING_MAX_MS = 48 * 3600 * 1000, CLOSING_MAX_MS = 30 * 60 * 1000 };
+
+static const char *failure_of(const Pb__VolumeGroup *g)
+{
+	if (g->operation->undoes != 0)
+		return "undo_failed";
+	return group_is_restoring(g) ? "restore_failed" : "move_failed";
+}
 
 void operation_give_up(struct group_view *v, const char *reason)
 {
@@ -23,8 +31,7 @@ void operation_give_up(struct group_view *v, const char *reason)
 	Pb__GroupMirror *m = group_find_mirror(g, g->operation->target_id);
 
 	msg_set_str(&g->operation->error, reason);
-	row_add_event(v->tx, g, group_is_restoring(g) ? "restore_failed" : "move_failed", "%s",
-		      reason);
+	row_add_event(v->tx, g, failure_of(g), "%s", reason);
 	if (g->state == PB__GROUP_STATE__GROUP_CLOSING)
 		members_stop_tasks_on(v->tx, v->g, g->operation->target_id);
 	if (m != NULL) /* the next attempt can build on what was copied */
@@ -76,6 +83,11 @@ static void choose_adopted_data(struct group_view *v, Pb__GroupMember *m)
 			store_tx_remove(v->tx, PB__KIND__KIND_VOLUME_COPY, record->id);
 		return;
 	}
+	for (size_t i = 0; i < op->n_emptied; i++)
+		if (sw_streq(op->emptied[i], m->name)) {
+			m->origin = PB__ORIGIN__ORIGIN_KEPT;
+			return;
+		}
 	m->origin = PB__ORIGIN__ORIGIN_FOUND;
 	if (held_data_epoch(item) != 0)
 		m->lineage = item->lineage;
@@ -183,6 +195,8 @@ static const char *action_of(const Pb__VolumeGroup *g)
 {
 	if (g->state == PB__GROUP_STATE__GROUP_CLOSING)
 		return "move";
+	if (g->operation->undoes != 0)
+		return "undo";
 	if (group_is_restoring(g))
 		return "restore";
 	if (g->operation->is_takeover)
@@ -190,20 +204,30 @@ static const char *action_of(const Pb__VolumeGroup *g)
 	return g->operation->is_adoption ? "adopt" : "promote";
 }
 
+struct history_change operation_describe_change(const Pb__VolumeGroup *g)
+{
+	const Pb__GroupOperation *op = g->operation;
+	struct history_change change = {op->project, PB__DATA_CHANGE_KIND__CHANGE_PROMOTE, op->id,
+					op->actor, op->undoes};
+
+	if (op->undoes != 0)
+		change.kind = PB__DATA_CHANGE_KIND__CHANGE_UNDO;
+	else if (group_is_restoring(g))
+		change.kind = PB__DATA_CHANGE_KIND__CHANGE_RESTORE;
+	else if (op->is_adoption)
+		change.kind = PB__DATA_CHANGE_KIND__CHANGE_ADOPT;
+	return change;
+}
+
 /* A move and a synchronous standby's takeover keep the very same files, and so make no entry. */
 static void record_in_history(struct group_view *v)
 {
 	const Pb__VolumeGroup *g = v->g;
 	const Pb__GroupOperation *op = g->operation;
-	struct history_change change = {op->project, PB__DATA_CHANGE_KIND__CHANGE_PROMOTE, op->id,
-					op->actor};
+	const struct history_change change = operation_describe_change(g);
 
 	if (g->state == PB__GROUP_STATE__GROUP_CLOSING || op->is_takeover)
 		return;
-	if (group_is_restoring(g))
-		change.kind = PB__DATA_CHANGE_KIND__CHANGE_RESTORE;
-	else if (op->is_adoption)
-		change.kind = PB__DATA_CHANGE_KIND__CHANGE_ADOPT;
 	for (size_t i = 0; i < g->n_members; i++) {
 		const Pb__GroupMember *m = g->members[i];
 		bool stays =
@@ -299,6 +323,18 @@ static const char *find_disk_obstacle(const Pb__VolumeGroup *g)
 	return "";
 }
 
+/* An undo waits for the services to stop, and somebody may delete its data by hand meanwhile. */
+static const char *find_missing_kept(const struct group_view *v)
+{
+	const Pb__GroupOperation *op = v->g->operation;
+	const Pb__Node *target = store_node(v->store, op->target_id);
+
+	for (size_t i = 0; op->undoes != 0 && i < op->n_kept; i++)
+		if (!held_data_has_files(held_data_find(target, op->kept[i])))
+			return op->kept[i];
+	return NULL;
+}
+
 char *operation_find_obstacle(struct group_view *v)
 {
 	const Pb__VolumeGroup *g = v->g;
@@ -313,6 +349,11 @@ char *operation_find_obstacle(struct group_view *v)
 	if (row_disk_has_failed(v->store, op->target_id))
 		return sw_asprintf("the disk of %s has failed",
 				   row_node_name(v->store, op->target_id));
+	if (find_missing_kept(v) != NULL) {
+		sw_autofree char *shown = member_display_name(find_missing_kept(v));
+
+		return sw_asprintf("%s has been deleted", shown);
+	}
 	if (op->uses_disk && *find_disk_obstacle(g) != 0)
 		return sw_strdup(find_disk_obstacle(g));
 	/* The target has everything then, whatever has become of the source. */

@@ -5,6 +5,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/places.h"
 #include "manager/volumes/requests.h"
+#include "proto/held_data.h"
 #include "proto/project_mount.h"
 
 enum { SLOTS_MAX = 1000 };
@@ -235,6 +236,7 @@ Pb__BackupItem *project_describe_data(const struct store_tx *tx, const char *nam
 void project_record_replacement(struct store_tx *tx, struct history_change change,
 				const Pb__GroupMember *m, uint64_t node_id, uint64_t next_epoch)
 {
+	const Pb__Node *node = store_node(store_tx_get_store(tx), node_id);
 	const char *stack;
 	sw_automsg Pb__BackupItem *item = project_describe_data(tx, m->name, &stack);
 	const char *in_projects = sw_skip_prefix(m->name, PROJECTS_DIR "/") ?: "";
@@ -249,6 +251,12 @@ void project_record_replacement(struct store_tx *tx, struct history_change chang
 	piece.series = member_series(m);
 	piece.image_line = item->image;
 	piece.epoch = next_epoch;
+	piece.lineage = m->lineage;
+	piece.was_empty =
+		held_data_is_missing(node, m->name) ||
+		(held_data_find(node, m->name) != NULL && held_data_find(node, m->name)->is_empty);
+	if (change.kind == PB__DATA_CHANGE_KIND__CHANGE_CARRY)
+		piece.source = m->copy_from;
 	history_add(tx, &change, &piece);
 }
 

@@ -5,12 +5,12 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/store/features.h"
+#include "manager/volumes/joint_restore.h"
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_plan.h"
 #include "manager/volumes/restore_scope.h"
-#include "manager/volumes/row_set.h"
 #include "proto/backup_snapshot.h"
 
 struct restore {
@@ -59,19 +59,6 @@ static int find_runner(const struct store_tx *tx, const Pb__BackupSnapshot *s, c
 
 /* ---- a restore that is under way ---- */
 
-static const Pb__VolumeGroup *next_restoring_group(const struct store *s, const char *stack,
-						   struct store_iter *it)
-{
-	for (const struct store_object *o;
-	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, it)) != NULL;) {
-		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
-
-		if (group_is_restoring(g) && sw_streq(g->operation->project, stack))
-			return g;
-	}
-	return NULL;
-}
-
 static bool is_requested(const Pb__StackRestoreRequest *r, const char *snapshot)
 {
 	for (size_t i = 0; i < r->n_sources; i++)
@@ -87,7 +74,9 @@ static int follow_earlier(struct restore *x, const char *stack, struct sw_error 
 	const struct store *s = store_tx_get_store(x->tx);
 	struct store_iter it = {0};
 
-	for (const Pb__VolumeGroup *g; (g = next_restoring_group(s, stack, &it)) != NULL;) {
+	for (const Pb__VolumeGroup *g; (g = joint_restore_next_group(s, stack, &it)) != NULL;) {
+		if (x->request->n_sources > 0 && g->operation->undoes != 0)
+			return volumes_check_is_steady(s, g, err);
 		if (x->request->n_sources > 0 && !is_requested(x->request, g->operation->snapshot))
 			return sw_fail(err, SW_EPRECOND,
 				       "%s is being restored from snapshot %.8s: wait, or run "
@@ -106,6 +95,11 @@ static int cancel(struct restore *x, const char *stack, struct sw_error *err)
 
 	if (g == NULL)
 		return sw_fail(err, SW_EPRECOND, "%.100s is not being restored", stack);
+	if (joint_restore_must_switch(g))
+		return sw_fail(err, SW_EPRECOND,
+			       "it is too late to cancel, because the release is deployed already. "
+			       "Afterward, \"swarmctl stack history %.100s\" shows what to undo",
+			       stack);
 	msg_set_str(&g->operation->error, "it was canceled");
 	row_save(x->tx, g);
 	return 0;
@@ -253,12 +247,13 @@ static bool is_accepted(const Pb__StackRestoreRequest *request, uint64_t key, co
 	return false;
 }
 
-static int check_doubts_are_accepted(const struct restore *x, struct sw_error *err)
+static int check_doubts_are_accepted(const Pb__StackRestoreRequest *request,
+				     const Pb__StackRestoreReply *reply, struct sw_error *err)
 {
-	for (size_t i = 0; i < x->reply->n_doubts; i++)
-		if (!is_accepted(x->request, x->reply->coded_doubts[i]->key, x->reply->doubts[i]))
+	for (size_t i = 0; i < reply->n_doubts; i++)
+		if (!is_accepted(request, reply->coded_doubts[i]->key, reply->doubts[i]))
 			return sw_fail(err, SW_EPRECOND, "nothing was restored, because %.400s",
-				       x->reply->doubts[i]);
+				       reply->doubts[i]);
 	return 0;
 }
 
@@ -401,23 +396,14 @@ static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_er
 
 static void join_groups(const struct restore *x)
 {
-	const struct row_set *groups = &x->groups;
-
-	x->reply->group_id = groups->items[0]->id;
-	x->reply->operation_id = groups->items[0]->operation->id;
-	for (size_t i = 0; i < groups->n; i++) {
-		Pb__GroupOperation *op = groups->items[i]->operation;
-
-		op->id = x->reply->operation_id;
-		op->joint_ids = sw_new_n(uint64_t, groups->n);
-		for (; op->n_joint_ids < groups->n; op->n_joint_ids++)
-			op->joint_ids[op->n_joint_ids] = groups->items[op->n_joint_ids]->id;
-	}
-	row_set_save(groups, x->tx);
+	joint_restore_join(&x->groups);
+	x->reply->group_id = x->groups.items[0]->id;
+	x->reply->operation_id = x->groups.items[0]->operation->id;
+	row_set_save(&x->groups, x->tx);
 }
 
-static int begin(struct store_tx *tx, const Pb__StackRestoreRequest *r,
-		 Pb__StackRestoreReply *reply, struct sw_error *err)
+int project_restore_begin(struct store_tx *tx, const Pb__StackRestoreRequest *r,
+			  Pb__StackRestoreReply *reply, struct sw_error *err)
 {
 	sw_auto(restore) struct restore x = {tx, r, reply};
 	const char *stack = *r->new_name != 0 ? r->new_name : r->stack;
@@ -440,10 +426,9 @@ static int begin(struct store_tx *tx, const Pb__StackRestoreRequest *r,
 	if (rc != 0)
 		return rc;
 	doubt_other_groups(&x, present);
-	if (r->dry_run)
-		return 0;
-	join_groups(&x);
-	return check_doubts_are_accepted(&x, err);
+	if (!r->dry_run)
+		join_groups(&x);
+	return 0;
 }
 
 int project_restore_request(struct store_tx *tx, const Pb__StackRestoreRequest *r,
@@ -452,11 +437,14 @@ int project_restore_request(struct store_tx *tx, const Pb__StackRestoreRequest *
 	const struct store *s = store_tx_get_store(tx);
 	int rc = store_require_feature(s, FEATURE_PROJECT_BACKUPS, "a project's restore", err);
 
-	if (rc != 0 || !r->dry_run)
-		return rc ?: begin(tx, r, reply, err);
+	if (rc != 0)
+		return rc;
+	if (!r->dry_run)
+		return project_restore_begin(tx, r, reply, err)
+			       ?: check_doubts_are_accepted(r, reply, err);
 	struct store_tx *draft = store_tx_new(s, store_tx_now(tx));
 
-	rc = begin(draft, r, reply, err);
+	rc = project_restore_begin(draft, r, reply, err);
 	store_tx_free(draft);
 	return rc;
 }

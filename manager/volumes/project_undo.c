@@ -1,8 +1,330 @@
+/*
+ * An undo is a project's restore or a joint adoption, which may await a release. The description and
+ * the undo itself take the same steps, so what is described is what will be done.
+ */
 #include "manager/volumes/project_undo.h"
+
+#include "base/buf.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/data/copies.h"
+#include "manager/store/features.h"
+#include "manager/volumes/joint_restore.h"
+#include "manager/volumes/project_data.h"
+#include "manager/volumes/project_restore.h"
+#include "manager/volumes/put_back.h"
+#include "manager/volumes/requests.h"
+#include "manager/volumes/undo_release.h"
+#include "proto/backup_snapshot.h"
+#include "proto/task_state.h"
+
+#include <inttypes.h>
+
+struct undo {
+	struct store_tx *tx;
+	const struct store *store;
+	const Pb__StackUndoRequest *request;
+	Pb__StackUndoReply *reply;
+	const Pb__DataChange *entry;
+	struct row_set groups;
+};
+
+static void undo_fini(struct undo *u)
+{
+	row_set_fini(&u->groups);
+}
+
+/* ---- the entry ---- */
+
+static int find_entry(const struct store *s, const Pb__StackUndoRequest *r,
+		      const Pb__DataChange **ret, struct sw_error *err)
+{
+	const Pb__DataChange *last = history_find(s, r->stack, 0);
+
+	*ret = history_find(s, r->stack, r->number);
+	if (last == NULL)
+		return sw_fail(
+			err, SW_ENOTFOUND,
+			"%s has nothing to undo, because no command has replaced its data, and "
+			"no deploy has had a backup before it",
+			r->stack);
+	if (*ret == NULL)
+		return sw_fail(err, SW_ENOTFOUND,
+			       "the history of %s has no d%" PRIu64 ", and ends with d%" PRIu64
+			       " (swarmctl stack history --all %s)",
+			       r->stack, r->number, last->number, r->stack);
+	return 0;
+}
+
+static int check_entry(const Pb__DataChange *e, struct sw_error *err)
+{
+	if (e->kind == PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"it is a take-over, and Swarm never writes to a path on a host. That "
+			"path still has the files from before");
+	if (e->n_backups > 0)
+		return 0;
+	if (e->lacks_pieces)
+		return sw_fail(err, SW_ETOOBIG, "it has replaced more than %d volumes and folders",
+			       HISTORY_PIECES_MAX);
+	if (e->n_pieces == 0)
+		return sw_fail(err, SW_EPRECOND, "it has replaced no data");
+	return 0;
+}
+
+/* A hold spares one-off commands, so a migration that still runs would go on with the other data. */
+static int check_no_command_runs(const struct undo *u, struct sw_error *err)
+{
+	const Pb__Stack *stack = project_find_deployed(u->tx, u->entry->project);
+	struct store_iter services = {0};
+
+	if (stack == NULL || (!undo_release_changes(u->reply) && *u->entry->one_off == 0))
+		return 0;
+	for (const Pb__Service *s;
+	     (s = store_next_stack_service(u->store, stack->id, &services)) != NULL;) {
+		struct store_iter tasks = {0};
+
+		for (const Pb__Task *t;
+		     s->one_off && (t = store_next_service_task(u->store, s->id, &tasks)) != NULL;)
+			if (!task_has_ended(t) && !task_is_stopped(t) && !s->removing)
+				return sw_fail(
+					err, SW_EPRECOND,
+					"the one-off command %s is still running: wait, or run "
+					"\"swarmctl service rm %s\"",
+					s->spec->name, s->spec->name);
+	}
+	return 0;
+}
+
+/* ---- the backup before a deploy ---- */
+
+static bool has_source(const Pb__StackUndoRequest *r, const Pb__SavedPoint *point)
+{
+	for (size_t i = 0; i < r->n_sources; i++) {
+		const Pb__BackupSnapshot *s = r->sources[i]->snapshot;
+
+		if (s != NULL && sw_skip_prefix(s->id, point->snapshot) != NULL)
+			return true;
+	}
+	return false;
+}
+
+static int check_sources(const struct undo *u, struct sw_error *err)
+{
+	bool are_entrys = u->request->n_sources == u->entry->n_backups;
+
+	for (size_t i = 0; i < u->entry->n_backups; i++)
+		are_entrys &= has_source(u->request, u->entry->backups[i]);
+	if (!are_entrys)
+		return sw_fail(err, SW_EINVAL, "the request does not have the entry's snapshots");
+	return 0;
+}
+
+static int check_restore_doubts(const Pb__StackRestoreReply *plan, struct sw_error *err)
+{
+	for (size_t i = 0; i < plan->n_coded_doubts; i++)
+		if (sw_streq(plan->coded_doubts[i]->code, "affects-others"))
+			return sw_fail(err, SW_EPRECOND, "%.400s", plan->doubts[i]);
+	return 0;
+}
+
+static void add_restored_rows(const struct undo *u, const Pb__VolumeGroup *g)
+{
+	for (size_t i = 0; i < g->n_members; i++) {
+		const Pb__GroupMember *m = g->members[i];
+		bool is_saved = *m->restored_from != 0;
+
+		if (m->is_spared)
+			continue;
+		Pb__UndoneData *row = msg_new(&pb__undone_data__descriptor);
+
+		msg_set_str(&row->name, m->name);
+		row->action =
+			is_saved ? PB__UNDO_ACTION__UNDO_RESTORES : PB__UNDO_ACTION__UNDO_EMPTIES;
+		row->node_id = m->origin != PB__ORIGIN__ORIGIN_NONE ? g->primary_id : 0;
+		msg_set_str(&row->from, is_saved ? g->operation->snapshot : "");
+		row->from_node_id = g->operation->target_id;
+		msg_add(&u->reply->data, &u->reply->n_data, row);
+	}
+}
+
+static int begin_restore(struct undo *u, struct sw_error *err)
+{
+	Pb__StackRestoreRequest request = PB__STACK_RESTORE_REQUEST__INIT;
+	sw_automsg Pb__StackRestoreReply *plan = msg_new(&pb__stack_restore_reply__descriptor);
+
+	request.stack = u->entry->project;
+	request.sources = u->request->sources;
+	request.n_sources = u->request->n_sources;
+	/* With the release that wrote it, or without any, the data keeps its names. */
+	request.brings_release = undo_release_changes(u->reply) || !u->reply->is_deployed;
+	if (check_sources(u, err) != 0 || project_restore_begin(u->tx, &request, plan, err) != 0 ||
+	    check_restore_doubts(plan, err) != 0)
+		return err->code;
+	const Pb__VolumeGroup *first = row_set_add(&u->groups, u->tx, plan->group_id);
+
+	for (size_t i = 0; i < first->operation->n_joint_ids; i++)
+		add_restored_rows(u,
+				  row_set_add(&u->groups, u->tx, first->operation->joint_ids[i]));
+	return 0;
+}
+
+/* ---- describing ---- */
+
+static bool has_row(const Pb__StackUndoReply *reply, const char *name)
+{
+	for (size_t i = 0; i < reply->n_data; i++)
+		if (member_contains(reply->data[i]->name, name))
+			return true;
+	return false;
+}
+
+static void add_staying_row(const struct undo *u, const char *name)
+{
+	if (has_row(u->reply, name))
+		return;
+	const Pb__VolumeCopy *c = copies_next(u->tx, name, &(struct copy_iter){0});
+	Pb__UndoneData *row = msg_new(&pb__undone_data__descriptor);
+
+	msg_set_str(&row->name, name);
+	row->node_id = row->from_node_id = c != NULL ? c->node_id : 0;
+	msg_add(&u->reply->data, &u->reply->n_data, row);
+}
+
+static void add_staying_rows(const struct undo *u, char *const *present)
+{
+	const Pb__ProjectPoint *point =
+		u->entry->n_backups > 0 ? u->request->sources[0]->snapshot->point : NULL;
+
+	for (size_t i = 0; i < sw_strv_len(present); i++)
+		add_staying_row(u, present[i]);
+	for (size_t i = 0; point != NULL && i < point->n_unsaved; i++)
+		if (point->unsaved[i]->state == PB__MOUNT_STATE__MOUNT_LEFT_OUT)
+			add_staying_row(u, point->unsaved[i]->name);
+	/* The earlier release mounts the original of a carry again. */
+	for (size_t i = 0; undo_release_changes(u->reply) && i < u->entry->n_pieces; i++)
+		if (*u->entry->pieces[i]->source != 0)
+			add_staying_row(u, u->entry->pieces[i]->source);
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+	return strcmp((*(Pb__UndoneData *const *)a)->shown, (*(Pb__UndoneData *const *)b)->shown);
+}
+
+static void complete_rows(const struct undo *u)
+{
+	for (size_t i = 0; i < u->reply->n_data; i++) {
+		Pb__UndoneData *row = u->reply->data[i];
+		sw_automsg Pb__BackupItem *item = project_describe_data(u->tx, row->name, NULL);
+		sw_autofree char *shown = backup_item_display_name(item);
+
+		msg_set_str(&row->shown, shown);
+		if (row->from_node_id != 0)
+			msg_set_str(&row->from_node, row_node_name(u->store, row->from_node_id));
+	}
+	qsort(u->reply->data, u->reply->n_data, sizeof *u->reply->data, compare_rows);
+}
+
+/* Whoever has agreed to a plan has not agreed to undo somebody else's later change. */
+static uint64_t make_key(const struct undo *u)
+{
+	const Pb__Stack *stack = project_find_deployed(u->tx, u->entry->project);
+	sw_autofree char *release = project_release_of(stack);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 22);
+
+	sw_buf_addf(&text, "%" PRIu64 " %" PRIu64 " %s", u->entry->id,
+		    history_find(u->store, u->entry->project, 0)->number, release);
+	if (stack != NULL)
+		sw_buf_addf(&text, " %" PRIu64 " %" PRIu64, stack->id, stack->generation);
+	for (size_t i = 0; i < u->reply->n_data; i++) {
+		const Pb__UndoneData *row = u->reply->data[i];
+
+		sw_buf_addf(&text, "\n%s %d %s", row->name, (int)row->action, row->from);
+	}
+	return sw_hash_str(sw_buf_str(&text)) ?: 1;
+}
+
+/* ---- the whole ---- */
+
+static int begin(struct undo *u, struct sw_error *err)
+{
+	sw_autostrv char **present = project_list_data(u->tx, u->entry->project);
+
+	if (check_entry(u->entry, err) != 0 ||
+	    undo_release_choose(u->tx, u->entry, u->reply, err) != 0 ||
+	    check_no_command_runs(u, err) != 0)
+		return err->code;
+	/* The caller has yet to find the snapshots that the entry names. */
+	if (u->entry->n_backups > 0 && u->request->n_sources == 0)
+		return 0;
+	int rc = u->entry->n_backups > 0
+			 ? begin_restore(u, err)
+			 : put_back_begin(u->tx, u->entry, &u->groups, u->reply, err);
+
+	if (rc != 0)
+		return rc;
+	for (size_t i = 0; i < u->groups.n; i++) {
+		u->groups.items[i]->operation->undoes = u->entry->number;
+		u->groups.items[i]->operation->awaits_release = undo_release_changes(u->reply);
+	}
+	row_set_save(&u->groups, u->tx);
+	add_staying_rows(u, present);
+	complete_rows(u);
+	u->reply->key = make_key(u);
+	return 0;
+}
+
+static void name_operation(const Pb__VolumeGroup *g, Pb__StackUndoReply *reply)
+{
+	reply->group_id = g->operation->joint_ids[0];
+	reply->operation_id = g->operation->id;
+}
+
+/* The command may have been interrupted, and then its repetition follows what it had begun. */
+static int follow_earlier(const struct undo *u, const Pb__VolumeGroup *g, struct sw_error *err)
+{
+	if (g->operation->undoes != u->entry->number)
+		return volumes_check_is_steady(u->store, g, err);
+	name_operation(g, u->reply);
+	return undo_release_choose(u->tx, u->entry, u->reply, err);
+}
+
+static int describe_or_begin(struct undo *u, struct sw_error *err)
+{
+	const Pb__VolumeGroup *busy =
+		joint_restore_next_group(u->store, u->entry->project, &(struct store_iter){0});
+
+	if (busy != NULL)
+		return follow_earlier(u, busy, err);
+	if (begin(u, err) != 0)
+		return err->code;
+	if (u->request->confirmed_key == 0)
+		return 0;
+	if (u->request->confirmed_key != u->reply->key)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"the project has changed since the plan was shown: look at it again");
+	name_operation(u->groups.items[0], u->reply);
+	return 0;
+}
 
 int project_undo_request(struct store_tx *tx, const Pb__StackUndoRequest *r,
 			 Pb__StackUndoReply *reply, struct sw_error *err)
 {
-	(void)tx, (void)r, (void)reply;
-	return sw_fail(err, SW_EUNSUPP, "this manager can't undo yet");
+	const struct store *s = store_tx_get_store(tx);
+	sw_auto(undo) struct undo u = {tx, s, r, reply};
+
+	if (store_require_feature(s, FEATURE_UNDO, "an undo", err) != 0 ||
+	    find_entry(s, r, &u.entry, err) != 0)
+		return err->code;
+	reply->entry = msg_clone_of(Pb__DataChange, u.entry);
+	if (r->confirmed_key == 0)
+		u.tx = store_tx_new(s, store_tx_now(tx));
+	int rc = describe_or_begin(&u, err);
+
+	if (u.tx != tx)
+		store_tx_free(u.tx);
+	return rc != 0 ? sw_wrap(err, "can't undo d%" PRIu64, u.entry->number) : 0;
 }

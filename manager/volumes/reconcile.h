@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/zone.h"
+#include "manager/data/history.h"
 #include "manager/volumes/members.h"
 
 /** An old copy, or the mirror that a single backup needed, is deleted after this long. */
@@ -34,7 +35,9 @@ char *operation_find_obstacle(struct group_view *v);
 void operation_give_up(struct group_view *v, const char *reason);
 /** Ends the operation by making its target the primary. */
 void operation_switch_primary(struct group_view *v);
-/** Takes the place of operation_reconcile during the restore or promotion of a project. */
+/** Says what the operation is to the history. The result points into `g`. */
+struct history_change operation_describe_change(const Pb__VolumeGroup *g);
+/** Takes the place of operation_reconcile during the restore, promotion or undo of a project. */
 void joint_restore_reconcile(struct group_view *v);
 /** Follows the policy: schedules backups, and chooses and drops mirrors. */
 void upkeep_reconcile(struct group_view *v);

@@ -38,6 +38,12 @@ int volumes_check_is_steady(const struct store *s, const Pb__VolumeGroup *g, str
 
 	if (g->state == PB__GROUP_STATE__GROUP_STEADY)
 		return 0;
+	if (g->operation->undoes != 0)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"%s is part of the undo of d%llu: wait, or run \"swarmctl stack restore "
+			"--cancel %s\"",
+			name, (unsigned long long)g->operation->undoes, g->operation->project);
 	if (group_is_restoring(g) && *g->operation->project != 0)
 		return sw_fail(
 			err, SW_EPRECOND,
@@ -719,8 +725,22 @@ int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__
 	return 0;
 }
 
+static int check_is_not_being_put_back(const struct store_tx *tx, const char *name,
+				       struct sw_error *err)
+{
+	sw_autofree char *original = member_name_before_keeping(name);
+	const Pb__VolumeGroup *g = copies_find_group(tx, original);
+
+	for (size_t i = 0; g != NULL && i < group_operation(g)->n_kept; i++)
+		if (sw_streq(g->operation->kept[i], name))
+			return volumes_check_is_steady(store_tx_get_store(tx), g, err);
+	return 0;
+}
+
 int volumes_discard(struct store_tx *tx, const char *name, struct sw_error *err)
 {
+	if (check_is_not_being_put_back(tx, name, err) != 0)
+		return err->code;
 	const Pb__VolumeGroup *stored = copies_find_group(tx, name);
 	sw_automsg Pb__VolumeGroup *g = stored != NULL ? row_load(tx, stored->id) : NULL;
 	sw_auto(gathering) struct gathering x = {0};

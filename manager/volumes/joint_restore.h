@@ -1,0 +1,19 @@
+/** What requests need of an operation that all of a project's groups go through together. */
+#pragma once
+
+#include "manager/volumes/row_set.h"
+
+/** Returns a group of the project's restore or undo that is under way, or NULL after the last one. */
+const Pb__VolumeGroup *joint_restore_next_group(const struct store *s, const char *project,
+						struct store_iter *it);
+/** Makes one operation of those that the groups have begun. The caller saves the groups. */
+void joint_restore_join(const struct row_set *groups);
+/**
+ * Call this in the transaction that deploys the release which the operation awaits. From then on, the
+ * operation can't be given up, because that release must not run on the present data. Fails, so that
+ * the deploy does too, unless the services are held and all data is ready.
+ */
+int joint_restore_take_release(struct store_tx *tx, const char *project, uint64_t operation_id,
+			       struct sw_error *err) SW_MUST_CHECK;
+/** Whether the group is in an operation that has taken its release. */
+bool joint_restore_must_switch(const Pb__VolumeGroup *g);

@@ -1,0 +1,394 @@
+#include "manager/volumes/put_back.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/data/claims.h"
+#include "manager/data/copies.h"
+#include "manager/volumes/joint_restore.h"
+#include "manager/volumes/project_backup.h"
+#include "manager/volumes/project_data.h"
+#include "manager/volumes/requests.h"
+#include "manager/volumes/restore_scope.h"
+#include "proto/held_data.h"
+
+#include <inttypes.h>
+
+/* A node's inventory follows its report of kept data within this time. */
+enum { INVENTORY_LAG_MS = 5000 };
+
+struct returning {
+	const Pb__ReplacedData *piece;
+	char *shown;
+	char *kept;       /* NULL if it returns to having no files */
+	bool is_needless; /* it had no files, and does not exist now either */
+};
+
+struct put_back {
+	struct store_tx *tx;
+	const struct store *store;
+	const Pb__DataChange *entry;
+	struct returning *items; /* one for each piece */
+};
+
+static struct returning *end_of_items(const struct put_back *p)
+{
+	return p->items + p->entry->n_pieces;
+}
+
+static void put_back_fini(struct put_back *p)
+{
+	for (struct returning *x = p->items; x < end_of_items(p); x++) {
+		free(x->shown);
+		free(x->kept);
+	}
+	free(p->items);
+}
+
+/* ---- finding the kept data ---- */
+
+static bool is_claimed_by_later_entry(const struct put_back *p, const Pb__ReplacedData *piece,
+				      uint64_t epoch)
+{
+	const Pb__DataChange *e;
+
+	for (uint64_t n = p->entry->number + 1;
+	     (e = history_find(p->store, p->entry->project, n)) != NULL; n++)
+		for (size_t i = 0; i < e->n_pieces; i++)
+			if (e->pieces[i]->lineage == piece->lineage &&
+			    e->pieces[i]->node_id == piece->node_id && e->pieces[i]->epoch <= epoch)
+				return true;
+	return false;
+}
+
+/* A node that was down puts its data aside only when it is back, perhaps some epochs later. */
+static bool has_mark_of(const struct put_back *p, const Pb__ReplacedData *piece,
+			const Pb__HeldData *item)
+{
+	if (item->replacing_lineage != piece->lineage || item->replacing_epoch < piece->epoch)
+		return false;
+	if (item->replacing_epoch == piece->epoch)
+		return true;
+	return *piece->kept == 0 && !piece->was_empty &&
+	       !is_claimed_by_later_entry(p, piece, item->replacing_epoch);
+}
+
+/* The node is not trusted, so its suffix must lead to the very item. The caller frees the result. */
+static char *find_marked(const struct put_back *p, const Pb__ReplacedData *piece, const Pb__Node *n)
+{
+	const Pb__DataInventory *inventory = held_data_of(n);
+
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const Pb__HeldData *item = inventory->items[i];
+
+		if (!has_mark_of(p, piece, item) || !held_data_has_files(item) ||
+		    member_kept_suffix(item->own_suffix) != item->own_suffix)
+			continue;
+		sw_autofree char *kept = sw_asprintf("%s%.40s", piece->name, item->own_suffix);
+		/* The record goes first when the data is deleted or put back. */
+		bool is_gone =
+			sw_streq(kept, piece->kept) && copies_find(p->tx, kept, n->id) == NULL;
+
+		if (held_data_key(kept) == item->key && !is_gone)
+			return take_ptr(&kept);
+	}
+	return NULL;
+}
+
+static bool has_yet_to_put_aside(const struct put_back *p, const Pb__ReplacedData *piece)
+{
+	const Pb__VolumeGroup *g = copies_find_group(p->tx, piece->name);
+	const Pb__GroupMember *m = g != NULL ? group_find_member(g, piece->name) : NULL;
+
+	if (m == NULL || m->lineage != piece->lineage || *piece->kept != 0)
+		return false;
+	if (g->primary_id == piece->node_id)
+		return m->epoch == piece->epoch && !m->is_established && *g->problem == 0;
+	const Pb__GroupMirror *mirror = group_find_mirror(g, piece->node_id);
+
+	return mirror != NULL && mirror->was_primary;
+}
+
+static const Pb__DataChange *find_undo_of(const struct put_back *p)
+{
+	const Pb__DataChange *e;
+
+	for (uint64_t n = p->entry->number + 1;
+	     (e = history_find(p->store, p->entry->project, n)) != NULL; n++)
+		if (e->undoes == p->entry->number)
+			return e;
+	return NULL;
+}
+
+static int fail_for_missing(const struct put_back *p, const struct returning *x,
+			    struct sw_error *err)
+{
+	const char *node = row_node_name(p->store, x->piece->node_id);
+	const Pb__DataChange *undo = find_undo_of(p);
+	bool has_record = copies_find(p->tx, x->piece->kept, x->piece->node_id) != NULL;
+	bool is_fresh = store_tx_now(p->tx) < p->entry->updated_ms + INVENTORY_LAG_MS;
+
+	if (undo != NULL)
+		return sw_fail(err, SW_EPRECOND, "d%" PRIu64 " has undone it already",
+			       undo->number);
+	if (is_fresh && (has_record || *x->piece->kept == 0))
+		return sw_fail(err, SW_EUNAVAIL, "%s has not listed the earlier %.200s yet", node,
+			       x->shown);
+	return sw_fail(err, SW_EPRECOND,
+		       "%s no longer has the earlier data of %.200s. It has been deleted, moved or "
+		       "put back (swarmctl stack data %s)",
+		       node, x->shown, p->entry->project);
+}
+
+static int find_kept(const struct put_back *p, struct returning *x, struct sw_error *err)
+{
+	const Pb__ReplacedData *piece = x->piece;
+	const Pb__Node *n = store_node(p->store, piece->node_id);
+
+	if (n == NULL)
+		return sw_fail(err, SW_EPRECOND,
+			       "the earlier data of %.200s was kept on a node that is no longer in "
+			       "the cluster, and no backup holds kept data",
+			       x->shown);
+	if (!row_node_is_ready(p->store, n->id) || held_data_of(n)->is_outdated)
+		return sw_fail(err, SW_EPRECOND,
+			       "the earlier data of %.200s is on %s, which is down", x->shown,
+			       row_node_name(p->store, n->id));
+	if ((x->kept = find_marked(p, piece, n)) != NULL)
+		return 0;
+	if (has_yet_to_put_aside(p, piece))
+		return sw_fail(err, SW_EUNAVAIL, "%s has not put the earlier %.200s aside yet",
+			       row_node_name(p->store, n->id), x->shown);
+	if (!piece->was_empty || *piece->kept != 0 || find_undo_of(p) != NULL)
+		return fail_for_missing(p, x, err);
+	x->is_needless = !copies_any_is_written(p->tx, piece->name);
+	return 0;
+}
+
+/* ---- checks ---- */
+
+static int check_kept_is_free(const struct put_back *p, const struct returning *x,
+			      struct sw_error *err)
+{
+	const Pb__VolumeCopy *record = copies_find(p->tx, x->kept, x->piece->node_id);
+	const Pb__VolumeGroup *g = copies_find_group(p->tx, x->kept);
+	sw_autofree char *shown = member_display_name(x->kept);
+
+	if (g != NULL && volumes_check_is_steady(p->store, g, err) != 0)
+		return err->code;
+	if (record == NULL)
+		return 0;
+	if (copy_firmest_hold(p->tx, record) != HOLD_NONE || (g != NULL && g->policy != NULL))
+		return sw_fail(err, SW_EPRECOND, "%.200s is in use by %s: remove that first", shown,
+			       record->last_user);
+	return 0;
+}
+
+/* A carry has left its original as it was, and the earlier release mounts that again. */
+static int check_source_is_there(const struct put_back *p, const struct returning *x,
+				 struct sw_error *err)
+{
+	const char *source = x->piece->source;
+	sw_autofree char *shown = member_display_name(source);
+
+	if (*source == 0 || p->entry->new_generation_id == 0)
+		return 0;
+	const Pb__VolumeCopy *c = copies_next(p->tx, source, &(struct copy_iter){0});
+
+	if (c == NULL)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"%.200s, from which %.200s was copied, has been deleted or forgotten",
+			shown, x->shown);
+	if (!row_node_is_ready(p->store, c->node_id))
+		return sw_fail(err, SW_EPRECOND, "%.200s is on %s, which is down", shown,
+			       row_node_name(p->store, c->node_id));
+	return 0;
+}
+
+static int check_piece(const struct put_back *p, struct returning *x, struct sw_error *err)
+{
+	sw_autofree char *others =
+		restore_scope_name_others(p->tx, x->piece->name, p->entry->project);
+
+	if (others != NULL)
+		return sw_fail(err, SW_EPRECOND, "%.200s belongs to %.200s too", x->shown, others);
+	if (find_kept(p, x, err) != 0 || check_source_is_there(p, x, err) != 0)
+		return err->code;
+	return x->kept != NULL ? check_kept_is_free(p, x, err) : 0;
+}
+
+/* ---- the groups ---- */
+
+static int make_group(const struct put_back *p, const struct returning *x, struct sw_error *err)
+{
+	sw_auto(gathering) struct gathering used_with = {0};
+
+	if (!copies_any_is_written(p->tx, x->piece->name)) {
+		members_create_empty(p->tx, x->piece->name, x->piece->node_id);
+		return 0;
+	}
+	if (members_gather(p->tx, x->piece->name, &used_with, err) != 0)
+		return err->code;
+	members_unite(p->tx, &used_with);
+	return 0;
+}
+
+/* All groups are made before any is loaded, since making one may merge two others. */
+static int load_groups(const struct put_back *p, struct row_set *groups, struct sw_error *err)
+{
+	/* Data that exists comes first, or it would be united with the new data of its services. */
+	for (int pass = 0; pass < 2; pass++)
+		for (const struct returning *x = p->items; x < end_of_items(p); x++) {
+			bool exists = copies_any_is_written(p->tx, x->piece->name);
+
+			if (!x->is_needless && exists == (pass == 0) && make_group(p, x, err) != 0)
+				return err->code;
+		}
+	for (const struct returning *x = p->items; x < end_of_items(p); x++) {
+		if (x->is_needless)
+			continue;
+		sw_automsg Pb__VolumeGroup *g =
+			row_load(p->tx, copies_find_group(p->tx, x->piece->name)->id);
+
+		project_backup_withdraw(p->tx, g);
+		row_save(p->tx, g);
+	}
+	for (const struct returning *x = p->items; x < end_of_items(p); x++)
+		if (!x->is_needless)
+			row_set_add(groups, p->tx, copies_find_group(p->tx, x->piece->name)->id);
+	return 0;
+}
+
+static const struct returning *find_item(const struct put_back *p, const char *name)
+{
+	for (const struct returning *x = p->items; x < end_of_items(p); x++)
+		if (!x->is_needless && sw_streq(x->piece->name, name))
+			return x;
+	return NULL;
+}
+
+/* Kept data can't leave its node in an undo. Data that had no files can begin anywhere. */
+static int choose_node(const struct put_back *p, const Pb__VolumeGroup *g, uint64_t *ret_id,
+		       struct sw_error *err)
+{
+	sw_autofree char *name = group_display_name(g);
+	bool has_other_member = false;
+	uint64_t node_id = 0;
+
+	for (size_t i = 0; i < g->n_members; i++) {
+		const struct returning *x = find_item(p, g->members[i]->name);
+
+		has_other_member |= x == NULL;
+		if (x == NULL || x->kept == NULL)
+			continue;
+		if (node_id != 0 && node_id != x->piece->node_id)
+			return sw_fail(err, SW_EPRECOND,
+				       "%.200s are used together now, but their earlier data is on "
+				       "both %s and %s",
+				       name, row_node_name(p->store, node_id),
+				       row_node_name(p->store, x->piece->node_id));
+		node_id = x->piece->node_id;
+	}
+	*ret_id = node_id ?: g->primary_id;
+	if (!row_node_is_ready(p->store, *ret_id))
+		return sw_fail(err, SW_EPRECOND, "%.200s is on %s, which is down", name,
+			       row_node_name(p->store, *ret_id));
+	if (*ret_id == g->primary_id || !has_other_member)
+		return 0;
+	sw_autofree char *move = tie_command("move", g->members[0]->name);
+
+	return sw_fail(err, SW_EPRECOND,
+		       "the earlier data is on %s, but the data that is used with it is on %s. "
+		       "First run: %s %s",
+		       row_node_name(p->store, *ret_id), row_node_name(p->store, g->primary_id),
+		       move, row_node_name(p->store, *ret_id));
+}
+
+static void aim_member(const struct put_back *p, Pb__VolumeGroup *g, Pb__GroupMember *m,
+		       const struct returning *x, Pb__StackUndoReply *reply)
+{
+	Pb__GroupOperation *op = g->operation;
+	Pb__UndoneData *row = msg_new(&pb__undone_data__descriptor);
+
+	m->restored_series = x->piece->series;
+	claims_set_forgotten(p->tx, op->target_id, m->name, false);
+	if (x->kept != NULL)
+		msg_add_str(&op->kept, &op->n_kept, x->kept);
+	else
+		msg_add_str(&op->emptied, &op->n_emptied, m->name);
+	msg_set_str(&row->name, m->name);
+	row->action =
+		x->kept != NULL ? PB__UNDO_ACTION__UNDO_PUTS_BACK : PB__UNDO_ACTION__UNDO_EMPTIES;
+	row->node_id = m->origin != PB__ORIGIN__ORIGIN_NONE ? g->primary_id : 0;
+	msg_set_str(&row->from, x->kept ?: "");
+	row->from_node_id = op->target_id;
+	msg_add(&reply->data, &reply->n_data, row);
+}
+
+static int check_member_is_whole(const struct put_back *p, const Pb__VolumeGroup *g,
+				 const struct returning *x, struct sw_error *err)
+{
+	const Pb__GroupMember *m = group_find_member(g, x->piece->name);
+
+	if (x->is_needless || m == NULL || sw_streq(m->name, x->piece->name))
+		return 0;
+	sw_autofree char *outer = member_display_name(m->name);
+
+	return sw_fail(err, SW_EPRECOND,
+		       "%.200s is now a folder inside %.200s (swarmctl stack data %s)", x->shown,
+		       outer, p->entry->project);
+}
+
+static int begin_group(const struct put_back *p, Pb__VolumeGroup *g, Pb__StackUndoReply *reply,
+		       struct sw_error *err)
+{
+	Pb__VolumeReply begun = PB__VOLUME_REPLY__INIT;
+	uint64_t target_id = 0;
+
+	for (const struct returning *x = p->items; x < end_of_items(p); x++)
+		if (check_member_is_whole(p, g, x, err) != 0)
+			return err->code;
+	if (volumes_check_is_steady(p->store, g, err) != 0 ||
+	    volumes_check_tasks_can_stop(p->tx, g, err) != 0 ||
+	    choose_node(p, g, &target_id, err) != 0)
+		return err->code;
+	volumes_begin_operation(p->tx, g, PB__GROUP_STATE__GROUP_PROMOTING, target_id, &begun);
+	g->operation->is_adoption = true;
+	msg_set_str(&g->operation->project, p->entry->project);
+	for (size_t i = 0; i < g->n_members; i++) {
+		const struct returning *x = find_item(p, g->members[i]->name);
+
+		if (x != NULL)
+			aim_member(p, g, g->members[i], x, reply);
+	}
+	SW_ASSERT(g->operation->n_kept + g->operation->n_emptied > 0);
+	return 0;
+}
+
+int put_back_begin(struct store_tx *tx, const Pb__DataChange *entry, struct row_set *groups,
+		   Pb__StackUndoReply *reply, struct sw_error *err)
+{
+	sw_auto(put_back) struct put_back p = {tx, store_tx_get_store(tx), entry,
+					       sw_new_n(struct returning, entry->n_pieces + 1)};
+
+	for (size_t i = 0; i < entry->n_pieces; i++) {
+		p.items[i].piece = entry->pieces[i];
+		p.items[i].shown = member_display_name(entry->pieces[i]->name);
+		if (check_piece(&p, &p.items[i], err) != 0)
+			return err->code;
+	}
+	if (load_groups(&p, groups, err) != 0)
+		return err->code;
+	if (groups->n == 0)
+		return sw_fail(err, SW_EPRECOND, "it has replaced nothing, and its data is gone");
+	if (groups->n > PROJECT_GROUPS_MAX)
+		return sw_fail(err, SW_ETOOBIG,
+			       "an undo can bring back at most %d separate groups of volumes",
+			       PROJECT_GROUPS_MAX);
+	for (size_t i = 0; i < groups->n; i++)
+		if (begin_group(&p, groups->items[i], reply, err) != 0)
+			return err->code;
+	joint_restore_join(groups);
+	return 0;
+}

@@ -1,0 +1,157 @@
+#include "manager/volumes/undo_release.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/volumes/project_data.h"
+#include "proto/msg.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+bool undo_release_changes(const Pb__StackUndoReply *reply)
+{
+	return reply->generation != 0 || *reply->release != 0;
+}
+
+/* Returns a piece whose service has got another `image` line since, or NULL. */
+static const Pb__ReplacedData *find_other_image(const struct store_tx *tx, const Pb__Stack *stack,
+						const Pb__DataChange *entry)
+{
+	const Pb__BackupItem anywhere = PB__BACKUP_ITEM__INIT;
+
+	for (size_t i = 0; i < entry->n_pieces; i++) {
+		const Pb__ReplacedData *piece = entry->pieces[i];
+		Pb__BackupItem earlier = anywhere;
+
+		earlier.image = piece->image_line;
+		sw_autofree char *line = project_find_image_for(tx, stack, piece->name, &earlier);
+
+		if (*piece->image_line != 0 && *line != 0 && !sw_streq(line, piece->image_line))
+			return piece;
+	}
+	return NULL;
+}
+
+/* The name of a release covers its secrets, but not a later `service update`. */
+static bool is_still_deployed(const struct store_tx *tx, const Pb__Stack *stack,
+			      const Pb__DataChange *entry)
+{
+	sw_autofree char *present = project_release_of(stack);
+
+	return *entry->release != 0 && sw_streq(present, entry->release) &&
+	       find_other_image(tx, stack, entry) == NULL;
+}
+
+static bool has_all_files(const struct store *s, const Pb__DataChange *entry)
+{
+	for (size_t i = 0; i < entry->n_file_ids; i++)
+		if (store_get(s, PB__KIND__KIND_SECRET, entry->file_ids[i]) == NULL &&
+		    store_get(s, PB__KIND__KIND_CONFIG, entry->file_ids[i]) == NULL)
+			return false;
+	return true;
+}
+
+static bool has_generation(const struct store *s, const Pb__Stack *stack,
+			   const Pb__DataChange *entry)
+{
+	const Pb__StackGeneration *g = (const Pb__StackGeneration *)store_get(
+		s, PB__KIND__KIND_STACK_GENERATION, entry->generation_id);
+
+	return g != NULL && g->stack_id == stack->id && has_all_files(s, entry);
+}
+
+static bool has_keeping_target(const struct store *s)
+{
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_BACKUP_TARGET, &it)) != NULL;)
+		if (((const Pb__BackupTarget *)o)->spec->keeps_cluster)
+			return true;
+	return false;
+}
+
+static int compare_generations(const void *a, const void *b)
+{
+	uint64_t x = (*(Pb__StackGeneration *const *)a)->generation;
+	uint64_t y = (*(Pb__StackGeneration *const *)b)->generation;
+
+	return (x > y) - (x < y);
+}
+
+static void list_later_deploys(const struct store *s, const Pb__Stack *stack,
+			       const Pb__DataChange *entry, Pb__StackUndoReply *reply)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__StackGeneration *g;
+	     (g = store_next_generation(s, stack->id, &it)) != NULL;) {
+		if (g->created_ms < entry->created_ms || g->id == entry->new_generation_id ||
+		    g->id == entry->generation_id)
+			continue;
+		Pb__StackGeneration *brief = msg_new(&pb__stack_generation__descriptor);
+
+		brief->generation = g->generation;
+		brief->created_ms = g->created_ms;
+		msg_set_str(&brief->actor, g->actor);
+		msg_add(&reply->later, &reply->n_later, brief);
+	}
+	if (reply->n_later > 1)
+		qsort(reply->later, reply->n_later, sizeof *reply->later, compare_generations);
+}
+
+/* No release is on record, so the present one stays, unless it is known not to fit the data. */
+static int keep_release(const struct store_tx *tx, const Pb__Stack *stack,
+			const Pb__DataChange *entry, Pb__StackUndoReply *reply,
+			struct sw_error *err)
+{
+	const Pb__ReplacedData *piece = find_other_image(tx, stack, entry);
+
+	if (piece == NULL) {
+		msg_add(&reply->doubts, &reply->n_doubts,
+			sw_asprintf("%s was down before d%" PRIu64
+				    ", so its present release stays, and gets the earlier data",
+				    stack->name, entry->number));
+		return 0;
+	}
+	sw_autofree char *name = member_display_name(piece->name);
+
+	return sw_fail(
+		err, SW_EPRECOND,
+		"%s was down then, and the earlier %.150s was written by %.150s, which no "
+		"longer runs. Take the project down, undo, and deploy the files of that time",
+		stack->name, name, piece->image_line);
+}
+
+int undo_release_choose(const struct store_tx *tx, const Pb__DataChange *entry,
+			Pb__StackUndoReply *reply, struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(tx);
+	const Pb__Stack *stack = project_find_deployed(tx, entry->project);
+
+	reply->is_deployed = stack != NULL;
+	if (stack == NULL) {
+		msg_add(&reply->doubts, &reply->n_doubts,
+			sw_asprintf("%s is down, so only its data returns. Start it with the files "
+				    "that it had before d%" PRIu64,
+				    entry->project, entry->number));
+		return 0;
+	}
+	if (entry->generation_id == 0 && *entry->release == 0)
+		return keep_release(tx, stack, entry, reply, err);
+	if (is_still_deployed(tx, stack, entry))
+		return 0;
+	if (has_generation(s, stack, entry))
+		reply->generation = entry->generation;
+	else if (*entry->release != 0 && has_keeping_target(s))
+		msg_set_str(&reply->release, entry->release);
+	else
+		return sw_fail(
+			err, SW_EPRECOND,
+			"the cluster no longer has the release that ran then, and no backup "
+			"target keeps releases. To get only the data back, take %s down, undo, "
+			"and deploy the files of that time",
+			stack->name);
+	list_later_deploys(s, stack, entry, reply);
+	return 0;
+}

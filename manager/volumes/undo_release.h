@@ -1,0 +1,12 @@
+/** Chooses the release that an undo returns to. Private to volumes/. */
+#pragma once
+
+#include "manager/store/tx.h"
+
+/**
+ * Fills in the reply's `generation` or `release`, its `later` and `is_deployed`, and adds doubts. Fails
+ * if the release that ran before the entry can't be had.
+ */
+int undo_release_choose(const struct store_tx *tx, const Pb__DataChange *entry,
+			Pb__StackUndoReply *reply, struct sw_error *err) SW_MUST_CHECK;
+bool undo_release_changes(const Pb__StackUndoReply *reply);
