@@ -69,16 +69,23 @@ int kept_release_fetch(struct client *client, const struct reporter *out, const 
 	return fetch(client, out, &request, ret_lacks, err);
 }
 
-bool kept_release_fetch_for_rollback(struct client *client, const struct reporter *out,
-				     const char *stack, uint64_t generation)
+int kept_release_fetch_generation(struct client *client, const struct reporter *out,
+				  const char *stack, uint64_t generation, char ***ret_lacks,
+				  struct sw_error *err)
 {
 	Pb__KeptReleaseRequest request = make_request(NULL, stack, NULL);
-	sw_autostrv char **lacks = NULL;
-	struct sw_error err;
 
 	request.is_for_rollback = true;
 	request.generation = generation;
-	int rc = fetch(client, out, &request, &lacks, &err);
+	return fetch(client, out, &request, ret_lacks, err);
+}
+
+bool kept_release_fetch_for_rollback(struct client *client, const struct reporter *out,
+				     const char *stack, uint64_t generation)
+{
+	sw_autostrv char **lacks = NULL;
+	struct sw_error err;
+	int rc = kept_release_fetch_generation(client, out, stack, generation, &lacks, &err);
 
 	for (size_t i = 0; i < sw_strv_len(lacks); i++)
 		reporter_warn(out, "%s", lacks[i]);
@@ -112,7 +119,7 @@ static int call_for_reply(struct client *client, enum cli_method method,
 	return 0;
 }
 
-static int review_on_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err)
+int kept_release_review_on_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err)
 {
 	Pb__KeptReleaseRequest *request = (Pb__KeptReleaseRequest *)r->request;
 
@@ -120,8 +127,7 @@ static int review_on_plan(struct review *r, Pb__StackApplyReply **ret, struct sw
 	return call_for_reply(r->client, METHOD_KeptPlan, request, ret, err);
 }
 
-/* The remedies are a deploy's. A carry would also put the present data over the restored data. */
-static void drop_remedies(Pb__RiskReport *report)
+void kept_release_drop_remedies(Pb__RiskReport *report)
 {
 	for (size_t i = 0; report != NULL && i < report->n_risks; i++) {
 		report->risks[i]->can_carry = false;
@@ -133,7 +139,8 @@ int kept_release_print_plan(struct client *client, const struct reporter *out, c
 			    const char *stack, const char *release, struct sw_error *err)
 {
 	Pb__KeptReleaseRequest request = make_request(target, stack, release);
-	sw_auto(review) struct review review = {client, out, &request.base, .plan = review_on_plan};
+	sw_auto(review) struct review review = {client, out, &request.base,
+						.plan = kept_release_review_on_plan};
 	sw_automsg Pb__StackApplyReply *plan = NULL;
 	int rc = review_plan(&review, &plan, err);
 
@@ -145,18 +152,19 @@ int kept_release_print_plan(struct client *client, const struct reporter *out, c
 	}
 	if (rc != 0)
 		return rc;
-	drop_remedies(plan->risk_report);
+	kept_release_drop_remedies(plan->risk_report);
 	plan_print(out, plan, (struct plan_style){.source = "that release"});
 	fflush(out->out);
 	return 0;
 }
 
 int kept_release_deploy(struct client *client, const struct reporter *out, const char *target,
-			const char *stack, const char *release, Pb__StackApplyReply **ret,
-			struct sw_error *err)
+			const char *stack, const char *release, uint64_t operation_id,
+			Pb__StackApplyReply **ret, struct sw_error *err)
 {
-	const Pb__KeptReleaseRequest request = make_request(target, stack, release);
+	Pb__KeptReleaseRequest request = make_request(target, stack, release);
 
+	request.operation_id = operation_id;
 	if (call_for_reply(client, METHOD_KeptDeploy, &request, ret, err) != 0)
 		return err->code;
 	for (size_t i = 0; i < (*ret)->n_warnings; i++)

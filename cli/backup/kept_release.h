@@ -20,6 +20,10 @@ int kept_release_fetch(struct client *client, const struct reporter *out, const 
 		       const char *stack, const char *release, char ***ret_lacks,
 		       struct sw_error *err) SW_MUST_CHECK;
 
+/** Like kept_release_fetch, for what a rollback to that generation of the stack uses. */
+int kept_release_fetch_generation(struct client *client, const struct reporter *out,
+				  const char *stack, uint64_t generation, char ***ret_lacks,
+				  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Loads what a rollback to that generation of the stack uses, where 0 means the previous one. Returns
  * whether a target has been read, and warns of whatever has gone wrong.
@@ -27,6 +31,12 @@ int kept_release_fetch(struct client *client, const struct reporter *out, const 
 bool kept_release_fetch_for_rollback(struct client *client, const struct reporter *out,
 				     const char *stack, uint64_t generation);
 
+struct review;
+/** Serves as the `plan` of a review whose request is a KeptReleaseRequest. */
+int kept_release_review_on_plan(struct review *r, Pb__StackApplyReply **ret,
+				struct sw_error *err) SW_MUST_CHECK;
+/** The remedies are a deploy's. A carry would also put the present data over the restored data. */
+void kept_release_drop_remedies(Pb__RiskReport *report);
 /** Prints the plan and the risks of kept_release_deploy. Fails if that deploy would be refused. */
 int kept_release_print_plan(struct client *client, const struct reporter *out, const char *target,
 			    const char *stack, const char *release,
@@ -35,8 +45,8 @@ int kept_release_print_plan(struct client *client, const struct reporter *out, c
 /**
  * Deploys a release that has been fetched, and removes the services that were added since. The stack
  * need not exist. This prints the leader's warnings, asks nothing, and does not wait for the services.
- * The caller frees *ret.
+ * `operation_id` is that of the restore or undo which awaits the release, or 0. The caller frees *ret.
  */
 int kept_release_deploy(struct client *client, const struct reporter *out, const char *target,
-			const char *stack, const char *release, Pb__StackApplyReply **ret,
-			struct sw_error *err) SW_MUST_CHECK;
+			const char *stack, const char *release, uint64_t operation_id,
+			Pb__StackApplyReply **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -3,10 +3,10 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/joint_follow.h"
 #include "cli/backup/kept_release.h"
 #include "cli/backup/project_calls.h"
 #include "cli/backup/restore_report.h"
-#include "cli/output/progress_line.h"
 #include "cli/output/question.h"
 #include "proto/backup_snapshot.h"
 #include "proto/msg.h"
@@ -14,7 +14,6 @@
 
 /* For this long after data has started empty, either of its histories may be the one that is meant. */
 #define DOUBT_AFTER_EMPTY_MS (7 * 24 * 3600 * 1000LL)
-enum { SWAP_WAIT_MS = 5 * 60 * 1000 };
 
 struct restoring {
 	struct client *client;
@@ -24,7 +23,6 @@ struct restoring {
 	struct restore_table *table;
 	Pb__StackRestoreRequest *request;
 	Pb__StackRestoreReply *plan, *started;
-	bool has_deployed;
 	bool has_asked_for_release; /* that was the answer to the question */
 };
 
@@ -295,136 +293,65 @@ static int fetch_release(const struct restoring *r, struct sw_error *err)
 	return 0;
 }
 
-static int deploy_release(struct restoring *r, struct sw_error *err)
+static int deploy_release(const struct restoring *r, uint64_t operation_id, struct sw_error *err)
 {
 	const Pb__BackupSnapshot *s = r->table->main;
 	sw_automsg Pb__StackApplyReply *deployed = NULL;
 	int rc = kept_release_deploy(r->client, r->out, s->target, r->stack, s->point->release,
-				     &deployed, err);
+				     operation_id, &deployed, err);
 
-	r->has_deployed = rc == 0;
 	if (rc == 0)
 		fprintf(r->out->out, "The release of that backup is deployed.\n");
 	return rc;
 }
 
-/* The services are held now, so neither release gets to see the other's data. */
-static int deploy_before_switch(struct restoring *r, struct sw_error *err)
+static int restoring_on_held(void *arg, struct sw_error *err)
 {
-	Pb__StackRestoreRequest request = PB__STACK_RESTORE_REQUEST__INIT;
-	sw_automsg Pb__StackRestoreReply *reply = NULL;
-	int rc = deploy_release(r, err);
+	struct restoring *r = arg;
 
-	request.stack = (char *)r->stack;
-	request.has_deployed_release = rc == 0;
-	request.cancel = rc != 0;
-	if (rc == 0)
-		return client_call(r->client, METHOD_StackRestore, &request.base, &reply, err);
-	/* If this fails too, the managers give up by themselves. */
-	(void)!client_call(r->client, METHOD_StackRestore, &request.base, &reply,
-			   &(struct sw_error){0});
-	return sw_wrap(err, "no data was replaced, because the release could not be deployed");
+	return deploy_release(r, r->started->operation_id, err);
 }
 
 /* ---- following ---- */
 
-static const char *describe_phase(const Pb__VolumeStatusReply *s)
+static void say_how_to_go_back(const struct restoring *r, const struct joint_follow *f)
 {
-	if (s->group->operation->stopped_ms != 0)
-		return "stopping the services";
-	if (s->activity == PB__VOLUME_ACTIVITY__ACTIVITY_READING ||
-	    s->group->state == PB__GROUP_STATE__GROUP_UNPACKING)
-		return "reading the backup";
-	return "copying the data to its nodes";
-}
+	sw_automsg Pb__HistoryItem *item = joint_follow_find_entry(f);
 
-/* The managers give each step a deadline. */
-static int await_switch(struct restoring *r, Pb__VolumeStatusReply **s, struct sw_error *err)
-{
-	sw_auto(progress_line) struct progress_line line = {r->out->is_quiet};
-	uint64_t id = r->started->operation_id;
-	int rc;
-
-	while ((rc = group_poll(r->client, r->started->group_id, id, s, err)) == 0) {
-		const Pb__VolumeGroup *g = (*s)->group;
-		bool is_ours = g != NULL && g->n_members > 0 && group_operation(g)->id == id;
-
-		if (!is_ours && *(*s)->last_event == 0)
-			return sw_fail(err, SW_EUNKNOWN,
-				       "another command has taken over the data of %s: \"swarmctl "
-				       "events --since 10m\" says how the restore ended",
-				       r->stack);
-		bool is_under_way = is_ours && g->state != PB__GROUP_STATE__GROUP_STEADY;
-		bool needs_release = is_under_way && r->wish->brings_release &&
-				     g->operation->awaits_release && g->operation->stopped_ms != 0;
-
-		if (needs_release) {
-			progress_line_fini(&line);
-			if ((rc = deploy_before_switch(r, err)) != 0)
-				return rc;
-		}
-		if (is_under_way) {
-			progress_line_show_bytes(&line, r->stack, describe_phase(*s),
-						 g->operation->stopped_ms == 0 ? (*s)->n_bytes : 0);
-			continue;
-		}
-		const char *error = is_ours ? g->operation->error : (*s)->last_event;
-
-		if (*error != 0)
-			return sw_fail(err, SW_EPRECOND, "nothing of %s was replaced: %s", r->stack,
-				       error);
-		break;
-	}
-	return rc;
-}
-
-/* A group that is gone has been merged into another, which happens only once its tasks run. */
-static int await_data_in_place(const struct restoring *r, uint64_t group_id, struct sw_error *err)
-{
-	uint64_t deadline_ms = sw_mono_ms() + SWAP_WAIT_MS;
-	sw_automsg Pb__VolumeStatusReply *s = NULL;
-	int rc;
-
-	while ((rc = group_poll(r->client, group_id, 0, &s, err)) == 0 && s->group != NULL &&
-	       !group_is_established(s->group)) {
-		sw_autofree char *name = group_display_name(s->group);
-
-		if (*s->group->problem != 0)
-			return sw_fail(err, SW_EPRECOND, "%s can't put %.200s in place: %s",
-				       s->primary, name, s->group->problem);
-		if (sw_mono_ms() > deadline_ms)
-			return sw_fail(
-				err, SW_ETIMEOUT,
-				"%s has the restored %.200s, but has not put it in place. Its "
-				"services wait for that (swarmctl status)",
-				s->primary, name);
-	}
-	if (rc == 0 && s->group != NULL)
-		restore_report_own_paths(r->out, s);
-	return rc;
+	if (item != NULL && *item->undo_command != 0)
+		fprintf(r->out->out, "To take this back: %s\n", item->undo_command);
+	fflush(r->out->out);
 }
 
 static int follow(struct restoring *r, struct sw_error *err)
 {
-	sw_automsg Pb__VolumeStatusReply *s = NULL;
-	int rc = await_switch(r, &s, err);
+	struct joint_follow f = {
+		.client = r->client,
+		.out = r->out,
+		.stack = r->stack,
+		.group_id = r->started->group_id,
+		.operation_id = r->started->operation_id,
+		.deploy = r->wish->brings_release ? restoring_on_held : NULL,
+		.arg = r,
+	};
+	int rc = joint_follow_run(&f, err);
 
-	if (rc != 0 && r->has_deployed)
+	/* Managers with format 0.6 never give up after the deploy. */
+	if (rc != 0 && f.has_deployed && !f.has_switched)
 		reporter_warn(r->out,
 			      "the backup's release is deployed. \"swarmctl stack rollback %s\" "
 			      "returns to the one before",
 			      r->stack);
-
-	for (size_t i = 0; rc == 0 && i < s->group->operation->n_joint_ids; i++)
-		rc = await_data_in_place(r, s->group->operation->joint_ids[i], err);
-	if (rc != 0)
-		return rc;
-	fprintf(r->out->out, "The data of %s is restored.%s\n", r->stack,
-		replaces_data(r->started) ? " What it has replaced is kept (swarmctl volume ls)."
-					  : "");
+	if (rc == 0)
+		fprintf(r->out->out, "The data of %s is restored.%s\n", r->stack,
+			replaces_data(r->started) ? " What it has replaced is kept." : "");
+	if (f.has_switched && replaces_data(r->started))
+		say_how_to_go_back(r, &f);
 	fflush(r->out->out);
+	if (rc != 0 || !r->wish->brings_release || f.has_deployed)
+		return rc;
 	/* A project that was down has had no services to hold. */
-	return r->wish->brings_release && !r->has_deployed ? deploy_release(r, err) : 0;
+	return deploy_release(r, /* operation_id */ 0, err);
 }
 
 /* ---- the whole ---- */

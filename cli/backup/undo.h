@@ -13,7 +13,8 @@ struct undo {
 
 	Pb__StackUndoRequest *request;
 	Pb__StackUndoReply *plan; /* after undo_prepare. Its `key` changes if the project does */
-	uint64_t new_number;      /* after undo_run: the entry that takes this undo back */
+	char *release_target; /* that has plan->release; NULL if it is the only one that keeps any */
+	uint64_t new_number;  /* after undo_run: the entry that takes this undo back */
 };
 void undo_fini(struct undo *u);
 

@@ -123,6 +123,7 @@ cmd_handler cmd_stack_data;
 cmd_handler cmd_stack_backup;
 cmd_handler cmd_stack_backups;
 cmd_handler cmd_stack_promote;
+cmd_handler cmd_stack_undo;
 cmd_handler cmd_stack_restore;
 cmd_handler cmd_node_retire;
 cmd_handler cmd_volume_backup;

@@ -2,7 +2,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"
-#include "cli/deploy/wait.h"
 #include "cli/output/two_sets.h"
 #include "proto/msg.h"
 
@@ -67,23 +66,6 @@ static int await_data(struct cli *cli, const Pb__StackPromoteReply *begun, struc
 	return 0;
 }
 
-static int await_services(struct cli *cli, struct sw_error *err)
-{
-	sw_auto(object_list) struct object_list stacks = {0};
-
-	if (cli_fetch_all(cli, PB__KIND__KIND_STACK, &stacks, err) != 0)
-		return err->code;
-	cli_waiting(cli)->has_replaced_data = true;
-	for (size_t i = 0; i < stacks.n_items; i++) {
-		const Pb__Stack *stack = (const Pb__Stack *)stacks.items[i];
-
-		if (sw_streq(stack->name, cli->args[0]) && !stack->removing)
-			return wait_until_converged(cli_waiting(cli), stack->id, 0,
-						    /* rollback_requested */ true, err);
-	}
-	return 0;
-}
-
 int cmd_stack_promote(struct cli *cli, struct sw_error *err)
 {
 	sw_automsg Pb__StackPromoteReply *begun = NULL;
@@ -97,7 +79,7 @@ int cmd_stack_promote(struct cli *cli, struct sw_error *err)
 	if (await_data(cli, begun, err) != 0)
 		return err->code;
 	if (begun->is_deployed)
-		return await_services(cli, err);
+		return volume_await_stack(cli, cli->args[0], err);
 	printf("To start the services, run this in the project's folder: swarmctl up -d\n");
 	return 0;
 }

@@ -148,7 +148,8 @@ static int restore_release(struct comeback *x, const char *project,
 	       project);
 	return fetch_release(x, project, plan->release, err)
 		       ?: kept_release_deploy(x->cli->client, cli_reporter(x->cli), x->target,
-					      project, plan->release, &reply, err);
+					      project, plan->release, /* operation_id */ 0, &reply,
+					      err);
 }
 
 static bool is_held(const struct comeback *x, const struct project_return *plan)

@@ -49,3 +49,5 @@ size_t node_warn_of_sole_copies(struct client *c, const char *node, bool omits_d
 /** Reads the files that --password-file, --credentials, --ssh-key and --known-hosts name. */
 int backup_target_read_secrets(const struct cli *cli, Pb__BackupTargetSpec *spec,
 			       struct sw_error *err) SW_MUST_CHECK;
+/** Waits for the services of a stack whose data has been replaced, unless it is down. */
+int volume_await_stack(struct cli *cli, const char *name, struct sw_error *err) SW_MUST_CHECK;

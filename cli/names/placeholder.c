@@ -99,6 +99,7 @@ static const struct command_traits {
 	{"stack deploy", EFFECT_DESTROYS, .takes_new_names = true},
 	{"stack promote", EFFECT_DESTROYS},
 	{"stack restore", EFFECT_DESTROYS},
+	{"stack undo", EFFECT_DESTROYS},
 	{"stack rm", EFFECT_DESTROYS},
 	{"stack up", EFFECT_DESTROYS, .takes_new_names = true},
 	{"volume adopt", EFFECT_DESTROYS},

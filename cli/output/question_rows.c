@@ -18,6 +18,7 @@ const struct question_row question_rows[N_QUESTIONS] = {
 	[ASK_REMOVE_CONTAINERS] = {"remove-containers", ASKS_ANY_INPUT, REFUSES, REFUSES},
 	[ASK_ADOPT_COPY] = {"adopt-copy", ASKS_ANY_INPUT, REFUSES, REFUSES},
 	[ASK_PROMOTE_STANDBY] = {"promote-standby", ASKS_ANY_INPUT, REFUSES, REFUSES},
+	[ASK_UNDO] = {"undo", ASKS_KEYBOARD, REFUSES, REFUSES},
 	[ASK_RETIRE_NODE] = {"retire-node", ASKS_ANY_INPUT, REFUSES, REFUSES},
 	[ASK_LEAVE_CLUSTER] = {"leave-cluster", ASKS_SCREEN, GOES_ON, REFUSES},
 	[ASK_RECOVER_CLUSTER] = {"recover-cluster", ASKS_ANY_INPUT, REFUSES, REFUSES},

@@ -12,11 +12,7 @@
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
-struct measurement {
-	char size[48], last_write[48];
-};
-
-static struct measurement measure(struct client *client, const Pb__DataSet *set)
+struct measurement data_set_measure(struct client *client, const Pb__DataSet *set)
 {
 	static const struct measurement unknown = {"?", "?"}, nothing = {"empty", "never"};
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
@@ -53,7 +49,7 @@ static void add_row(struct client *client, json_t *rows, const char *role, const
 	if (set == NULL)
 		return;
 	sw_autofree char *name = member_display_name(set->name);
-	const struct measurement m = measure(client, set);
+	const struct measurement m = data_set_measure(client, set);
 	const char *image = set->node_id != 0 ? set->image : "";
 
 	json_array_append_new(rows, json_pack("{ss, so?, ss, ss, so?}", "Data", role, "Name",

@@ -223,7 +223,8 @@ static int take_awaited_release(struct deployment *d, struct sw_error *err)
 {
 	const Pb__StackApplyRequest *r = d->request;
 
-	if (r->operation_id == 0 || r->dry_run)
+	/* With an older format, the client reports the deploy in a call of its own. */
+	if (r->operation_id == 0 || r->dry_run || !store_has_feature(d->store, FEATURE_UNDO))
 		return 0;
 	if (d->control->writer != NULL && d->control->writer->is_scoped)
 		return sw_fail(err, SW_EDENIED, "only a full operator can go on with a restore");

@@ -252,9 +252,8 @@ void project_record_replacement(struct store_tx *tx, struct history_change chang
 	piece.image_line = item->image;
 	piece.epoch = next_epoch;
 	piece.lineage = m->lineage;
-	piece.was_empty =
-		held_data_is_missing(node, m->name) ||
-		(held_data_find(node, m->name) != NULL && held_data_find(node, m->name)->is_empty);
+	piece.was_empty = held_data_of(node)->is_complete &&
+			  !held_data_has_files(held_data_find(node, m->name));
 	if (change.kind == PB__DATA_CHANGE_KIND__CHANGE_CARRY)
 		piece.source = m->copy_from;
 	history_add(tx, &change, &piece);

@@ -39,7 +39,7 @@ static int run(struct client *client, char **args, struct sw_error *err)
 	if (sw_streq(args[0], "state"))
 		return print_state(client, args[1], args[2], err);
 	if (sw_streq(args[0], "deploy"))
-		return kept_release_deploy(client, &out, NULL, args[1], args[2], &reply, err);
+		return kept_release_deploy(client, &out, NULL, args[1], args[2], 0, &reply, err);
 	if (kept_release_fetch(client, &out, NULL, args[1], args[2], &lacks, err) != 0)
 		return err->code;
 	return lacks != NULL ? sw_fail(err, SW_ENOTFOUND, "lacks %s", lacks[0]) : 0;

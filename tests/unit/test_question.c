@@ -271,6 +271,7 @@ static const struct {
 	{"remove-containers", "nnynnny"},
 	{"adopt-copy", "nnynnny"},
 	{"promote-standby", "nnynnny"},
+	{"undo", "nnnnnny"},
 	{"retire-node", "nnynnny"},
 	{"leave-cluster", "yyyynny"},
 	{"recover-cluster", "nnynnny"},
