@@ -6,6 +6,7 @@ DAY_S = 86400
 SENT_FILE = "sent"  # what the checkout has in its mounted folder
 
 Files = frozenset[str]  # the names in one copy: a "row-N" for each write, and "version-N"
+Identity = frozenset[tuple[str, int]]  # the nodes and inodes of a name's directories, which a rename does not change
 
 
 def rows(files: Files) -> Files:
@@ -38,6 +39,7 @@ class Mount(NamedTuple):
     version: int | None = None  # that of the program, if it stamps this data
     migrates: bool = False  # whether the program also takes the data of earlier versions
     has_own_schedule: bool = False
+    fails: bool = False  # whether the program exits once it has migrated the data
 
     def refuses(self, files: Files) -> bool:
         found = stamp(files)

@@ -1,15 +1,18 @@
 """Looks at the site after each command, and hands what it sees to the rules."""
 import json
 import time
+from collections import Counter
 from collections.abc import Iterable
 
 from lab import polls
 
 from .facts import Files, Finding, Mount, Snapshot
-from .programs import find_running, list_files, read_disks
+from .history import History
+from .programs import find_running, list_files, read_disks, read_identities
 from .project import SERVICES, Project
 from .retention import NO_POLICY, Policies, Policy, judge_first_backups, judge_removals, never_lower
 from .site import Site
+from .undos import Moment, judge_pins
 from .writes import Writes, list_refused
 
 
@@ -18,6 +21,8 @@ class Observer:
         self.site, self.steps = site, steps
         self.findings: list[tuple[int, Finding]] = []  # each with the number of its step
         self.writes = Writes()
+        self.history = History(site)
+        self.undos: Counter[str] = Counter()  # by their outcome
         self.releases: list[Project] = []  # each version of the file that the user has had
         self.deployed: dict[str, Project] = {}  # by service
         self.in_force = [Policies()]  # since the last look at the repository
@@ -40,6 +45,14 @@ class Observer:
 
     def refused(self) -> dict[str, str]:
         return list_refused(self.mounts(), read_disks(self.site.lab))
+
+    def is_any_failing(self) -> bool:
+        return bool(self.refused()) or any(mount.fails for mount in self.mounts().values())
+
+    def capture(self) -> Moment:
+        lab = self.site.lab
+        processes = {service: str(root) for service, root in find_running(lab).items()}
+        return Moment(read_disks(lab), read_identities(lab), self.deployed, processes)
 
     def read_services(self, sent: Project | None, goes_back: bool) -> None:
         """sent is the file that the command has read, if it has read one."""
@@ -70,7 +83,8 @@ class Observer:
         """Returns what each running program sees, once all run that can."""
         for elapsed in polls(lambda: "the programs"):
             running, refused = find_running(self.site.lab), self.refused()
-            if elapsed > patience_s or all(name in running or f"/{name}" in refused for name in self.deployed):
+            hopeless = {*refused, *(mount.place for mount in self.mounts().values() if mount.fails)}
+            if elapsed > patience_s or all(name in running or f"/{name}" in hopeless for name in self.deployed):
                 break
         return {mount.place: list_files(running[service] / mount.place[1:]) for service, file in self.deployed.items()
                 if service in running for mount in file.mounts(service).values() if mount.place not in refused}
@@ -99,6 +113,7 @@ class Observer:
                 self.writers.setdefault((snapshot.id, name), mount.version)
         removals = list(judge_removals(before, after, self.in_force, self.site.now()))
         self.report(removals)
+        self.report(judge_pins([s for s in before if s not in after], self.history.entries))
         if time.monotonic() > self.last_due_time + 30:
             self.report(judge_first_backups(before, after))
         expired = [] if removals else [m.files for s in before if s not in after for m in s.members.values()]

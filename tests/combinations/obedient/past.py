@@ -14,13 +14,20 @@ from .observer import Observer
 from .programs import read_disks
 from .project import APP_VERSIONS, DB_VERSIONS, SERVICES, Project, Volume
 from .site import Site
+from .undos import Entry, is_kept
 from .user import User
 
-RULES = (1, 2, 3, 4, 6, 7)
+RULES = (1, 2, 3, 4, 5, 6, 7)
 KINDS = {
     "days": 7, "minutes": 1, "week": 1, "backup": 6, "policy": 6, "rename-volume": 1.5, "rename-project": 3,
     "mistake": 1.5, "undo": 0, "upgrade": 1, "migration": 1, "add-volume": 1, "run": 0.5, "down": 0.5, "up": 0.5,
-    "rollback": 1.5, "restore": 3, "loss": 0.5,
+    "rollback": 1.5, "restore": 3, "loss": 0.5, "bad-migration": 0, "take-back": 0, "tidy": 0,
+}
+# The lower seeds stay the pasts that they are. From this one on, about half have `before: deploy`, and these weights apply.
+FIRST_SEED_WITH_UNDOS = 10000
+KINDS_WITH_UNDOS = {
+    "days": 3, "backup": 4, "policy": 2, "rename-volume": 3, "rename-project": 1, "migration": 2, "run": 1, "down": 1.5,
+    "restore": 4, "loss": 0.7, "bad-migration": 3, "take-back": 9, "tidy": 1,
 }
 # The ways to deploy an edit, with their weights.
 WAYS = {("up",): 8, ("carry",): 2, ("down", "up"): 1, ("part", "up"): 1, ("part",): 1, ("run", "up"): 1,
@@ -39,10 +46,14 @@ class Past:
             "shop", self.random.choice(KEEPS + [Keep(last=30)] * 5 + [None] * 3),
             Volume("data", self.random.random() < 0.7, self.draw_own_keep(0.2)),
             Volume("thumbs", False, self.draw_own_keep(0.25)), has_folder=self.random.random() < 0.7))
+        self.has_undos = seed >= FIRST_SEED_WITH_UNDOS
+        if self.has_undos:
+            self.user.file = replace(self.user.file, backs_up_first=self.random.random() < 0.5)
         self.last_good: Project | None = None  # the file before a mistake that has not been undone
 
     def summary(self) -> str:
-        return f"{self.observer.writes.n_made} writes"
+        undos = [f"{n} {outcome}" for outcome, n in sorted(self.observer.undos.items())]
+        return ", ".join([f"{self.observer.writes.n_made} writes", *undos])
 
     def run(self, n_steps: int) -> None:
         self.site.start()
@@ -50,17 +61,21 @@ class Past:
         for _ in range(n_steps - 1):
             self.take_step(self.draw_kind())
         self.take_step(self.random.choice([kind for kind in ("loss", "restore") if kind in self.kinds] or ["up"]))
+        if self.has_undos and "take-back" in self.kinds and self.observer.history.entries:
+            self.take_step("take-back")
         lines = [f"rule {finding.rule}, step {step}: {finding.text}"
                  for step, finding in dict.fromkeys(self.observer.findings) if finding.rule in self.rules]
         if lines:
             raise Failure("\n    ".join([f"{'at' if self.site.has_terminal else 'without'} a terminal", *lines]))
 
     def draw_kind(self) -> str:
-        weights = dict(KINDS)
+        weights = KINDS | (KINDS_WITH_UNDOS if self.has_undos else {})
         if not self.observer.deployed:
-            weights = {"up": 4, "restore": 2, "days": 0.5, "loss": 0.5}
-        elif self.last_good or self.observer.refused():
+            weights = {"up": 4, "restore": 2, "days": 0.5, "loss": 0.5, "take-back": 3 * self.has_undos}
+        elif self.last_good or self.observer.is_any_failing():
             weights["undo"] = 50
+        if not self.observer.history.entries:
+            weights |= {"take-back": 0, "tidy": 0}
         if not self.observer.snapshots:
             weights |= {"restore": 0, "loss": 0}
         kinds = [kind for kind in weights if kind in self.kinds]
@@ -133,6 +148,22 @@ class Past:
         self.edit(app_version=min(self.user.file.app_version + 1, APP_VERSIONS[-1]))
         self.deploy("app")
 
+    def step_bad_migration(self) -> None:
+        """The new version either fails, or serves and is regretted. Only a backup lets Swarm offer a way back."""
+        file = self.user.file
+        fails = file.backs_up_first and self.random.random() < 0.5
+        self.edit(app_version=min(file.app_version + 1, APP_VERSIONS[-1]), app_fails=fails)
+        if self.random.random() < 0.3:
+            self.edit(db=replace(file.db, key=self.new_key("db")))
+        n_entries = len(self.observer.history.entries)
+        self.user.run("up", "-d", *["--carry-data"] * (self.user.file.db != file.db))
+        self.user.file = replace(self.user.file, app_fails=False)
+        made = self.observer.history.entries[n_entries:]
+        if len(made) == 1:  # otherwise, there is no way back, or the user has taken it as Swarm advised
+            self.write()
+            self.take_back(made[0])
+        self.perhaps_check_out_deployed()
+
     def step_upgrade(self) -> None:
         """Follows docs/guides/database-upgrade.md."""
         file, dump = self.user.file, self.observer.wait_for_programs(0).get("/db")
@@ -151,7 +182,9 @@ class Past:
     def step_undo(self) -> None:
         way = self.random.choice(["rollback", "file"] + ["release"] * bool(self.observer.snapshots))
         self.user.file, self.last_good = self.last_good or self.user.file, None
-        if way == "rollback":
+        if self.has_undos and self.observer.history.entries and self.random.random() < 0.4:
+            self.take_back(self.observer.history.entries[-1])
+        elif way == "rollback":
             self.user.run("stack", "rollback", self.observer.deployed_name())
         elif way == "release":
             self.restore("--release")
@@ -166,7 +199,31 @@ class Past:
 
     def perhaps_check_out_deployed(self) -> None:
         if "db" in self.observer.deployed and self.random.random() < 0.7:
-            self.user.file = self.observer.deployed["db"]
+            self.user.file = replace(self.observer.deployed["db"], app_fails=False)
+
+    # ---- undos ----
+
+    def take_back(self, entry: Entry) -> None:
+        """Looks first, or hesitates, now and then. And some undos are regretted too."""
+        command = ["stack", "undo", entry.project, f"d{entry.number}"]
+        if self.random.random() < 0.2:
+            self.user.run(*command, *self.random.choice([[], ["--dry-run"]]), declines=True)
+        is_asked = self.site.has_terminal and self.random.random() < 0.7
+        outcome = self.user.run(*command, *([] if is_asked else ["--yes"]))
+        way_back = printed.find_way_back(outcome.text)
+        made = way_back and self.observer.history.find(entry.project, int(way_back[3].removeprefix("d")))
+        if made and self.random.random() < 0.35:
+            self.write()
+            self.take_back(made)
+
+    def step_take_back(self) -> None:
+        entries = self.observer.history.entries
+        self.take_back(entries[-1] if self.random.random() < 0.4 else self.random.choice(entries))
+        self.perhaps_check_out_deployed()
+
+    def step_tidy(self) -> None:
+        if kept := sorted(filter(is_kept, read_disks(self.lab))):
+            self.user.run("volume", "rm", self.random.choice(kept))
 
     # ---- backups ----
 

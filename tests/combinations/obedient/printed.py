@@ -50,6 +50,17 @@ def find_first_step(text: str) -> list[str] | None:
     return as_arguments(match[1]) if match else None
 
 
+def find_way_back(text: str) -> list[str] | None:
+    """Finds the command that takes an undo back, which is no advice to run it."""
+    match = re.search(r"To take this back: (swarmctl .*)", text)
+    return as_arguments(match[1]) if match else None
+
+
+def find_entries(history: str) -> list[int]:
+    """Returns the numbers in the column DATA of `stack history`, in ascending order."""
+    return sorted(map(int, re.findall(r"^\d* +d(\d+) ", history, re.MULTILINE)))
+
+
 def find_offered_snapshots(text: str) -> list[str]:
     return re.findall(r'"--snapshot ([0-9a-f]{8})"', text)
 
@@ -62,7 +73,7 @@ def find_latest_origin(text: str) -> str | None:
 
 def find_choices(text: str) -> list[list[str]]:
     """Finds the commands of the first run of lines "To LABEL: COMMAND", which exclude each other."""
-    block = re.search(r"^ *To (?!go back, run|[^:\n]*, run)[^:\n]+: +swarmctl .*(\n *To .*)*", text, re.MULTILINE)
+    block = re.search(r"^ *To (?!go back, run|take this back|[^:\n]*, run)[^:\n]+: +swarmctl .*(\n *To .*)*", text, re.MULTILINE)
     return list(filter(None, map(as_arguments, re.findall(r": +(swarmctl .*)", block[0])))) if block else []
 
 

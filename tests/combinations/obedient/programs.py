@@ -1,19 +1,21 @@
 """The stand-in programs, and the data that they and the nodes' disks have."""
+import contextlib
 import fcntl
 import hashlib
 import os
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 from lab import LAB_SCRIPT, Lab
 
-from .facts import Files
+from .facts import Files, Identity
 from .project import APP_VERSIONS, DB_VERSIONS
 
 BUILD_DIR = LAB_SCRIPT.parents[1] / "build"
 
 # `db` fails on the data of any other version. `app` migrates that of an earlier one. An argument is a row to write, as
-# in a migration that is run by hand.
+# in a migration that is run by hand. With FAILS, it gets no further than its migration.
 PROGRAM = """
 trap exit TERM
 if [ "$ROLE" != web ]; then
@@ -28,6 +30,7 @@ if [ "$ROLE" != web ]; then
 	[ -e "/$ROLE/version-$VERSION" ] || echo "$ROLE" >"/$ROLE/version-$VERSION"
 fi
 [ $# = 0 ] || { echo "$1" >"/$ROLE/$1"; exit; }
+[ -z "$FAILS" ] || { echo "the migration has gone wrong" >&2; exit 1; }
 : >"/ready-$ROLE"
 sleep 100000 &
 wait
@@ -72,15 +75,26 @@ def find_running(lab: Lab) -> dict[str, Path]:
     return roots
 
 
-def read_disks(lab: Lab) -> dict[str, Files]:
-    """Returns the files of each volume and folder, also of kept data. Mirrors don't count."""
-    copies: dict[str, Files] = {}
+def list_data(lab: Lab) -> Iterator[tuple[str, str, Path]]:
+    """Yields the node, the name and the directory of each volume and folder, also of kept data. Mirrors don't count."""
     for node in "n1", "n2":
         volumes, projects = lab.state_dir / node / "volumes", lab.state_dir / node / "projects"
         found = [(name, volumes / name / "_data") for name in list_files(volumes)]
         found += [(f"{project}:./{name}", projects / project / "files" / name)
                   for project in list_files(projects) for name in list_files(projects / project / "files")]
-        for name, directory in found:
-            if not name.startswith("."):
-                copies[name] = copies.get(name, frozenset()) | list_files(directory)
+        yield from ((node, name, directory) for name, directory in found if not name.startswith("."))
+
+
+def read_disks(lab: Lab) -> dict[str, Files]:
+    copies: dict[str, Files] = {}
+    for _, name, directory in list_data(lab):
+        copies[name] = copies.get(name, frozenset()) | list_files(directory)
     return copies
+
+
+def read_identities(lab: Lab) -> dict[str, Identity]:
+    identities: dict[str, Identity] = {}
+    for node, name, directory in list_data(lab):
+        with contextlib.suppress(OSError):  # a node is renaming it
+            identities[name] = identities.get(name, frozenset()) | {(node, directory.stat().st_ino)}
+    return identities

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from .facts import Keep, Mount
 
 SERVICES = ("db", "app", "web")
-DB_VERSIONS, APP_VERSIONS = (15, 16, 17), (1, 2, 3)
+DB_VERSIONS, APP_VERSIONS = (15, 16, 17), (1, 2, 3, 4, 5)
 
 
 @dataclass(frozen=True)
@@ -33,6 +33,8 @@ class Project:
     added: tuple[Volume, ...] = ()
     db_version: int = DB_VERSIONS[0]
     app_version: int = APP_VERSIONS[0]
+    app_fails: bool = False  # once it has migrated its data
+    backs_up_first: bool = False  # before: deploy
 
     def full_name(self, volume: Volume) -> str:
         return volume.key if volume.is_named else f"{self.name}_{volume.key}"
@@ -45,11 +47,16 @@ class Project:
 
     def mounts(self, service: str) -> dict[str, Mount]:
         version = {"db": self.db_version, "app": self.app_version}.get(service)
-        mounts = {self.full_name(volume): Mount(place, version, service == "app", volume.keep is not None)
+        fails = service == "app" and self.app_fails
+        mounts = {self.full_name(volume): Mount(place, version, service == "app", volume.keep is not None, fails)
                   for place, volume in self.volumes(service).items()}
         if service == "web" and self.has_folder:
             mounts[f"{self.name}:./uploads"] = Mount("/uploads")
         return mounts
+
+    def task_spec(self, service: str) -> set[tuple]:
+        """Stands for all that a task must be replaced for."""
+        return {(name, mount.place, mount.version, mount.fails) for name, mount in self.mounts(service).items()}
 
     def keep_at(self, place: str) -> Keep | None:
         return {"/db": self.db.keep, "/app": self.app.keep}.get(place) or self.keep
@@ -69,6 +76,10 @@ class Project:
                 file["volumes"][volume.key] = {"name": volume.key} if volume.is_named else {}
                 if volume.keep:
                     file["volumes"][volume.key]["x-backup"] = backup_settings("0 12 * * *", volume.keep)
+        if self.app_fails:
+            file["services"]["app"]["environment"] = {"FAILS": "1"}
         if self.keep:
             file["x-swarm-backup"] = backup_settings("0 0 * * *", self.keep)
+        if self.backs_up_first:
+            file.setdefault("x-swarm-backup", {"to": "offsite"})["before"] = "deploy"
         return json.dumps(file, indent=1)

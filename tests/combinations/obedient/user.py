@@ -14,6 +14,7 @@ from .programs import read_disks
 from .project import Project
 from .restores import Restore, judge_restore
 from .site import Outcome, Site
+from .undos import Moment, Undo, judge_deploy, judge_undo
 
 ROUNDS_OF_ADVICE = 3
 
@@ -51,33 +52,43 @@ class User:
         """Whether a command waits for a program that can't use its data, for a node that is gone, or for a move."""
         if "has been down since" in text or "for one of them" in text:
             return True
-        return "is restored" in text and ("non-zero exit" in text or bool(self.observer.refused()))
+        has_switched = "is restored" in text or bool(printed.find_way_back(text))
+        return has_switched and ("non-zero exit" in text or self.observer.is_any_failing())
 
-    def run(self, *words: str, role: str = "own", at: float | None = None) -> Outcome:
+    def run(self, *words: str, role: str = "own", at: float | None = None, declines: bool = False) -> Outcome:
         """The role is "own", "next step" or "choice"."""
         args, observer, is_advised = list(words), self.observer, role == "next step"
         is_init, is_restore = args[0] == "init", args[0] == "init" or args[:2] == ["stack", "restore"]
         reads_file = args[0] == "up" or args[:2] == ["compose", "run"]
+        is_undo = args[:2] == ["stack", "undo"]
         self.note(("" if role == "own" else f"{role}: ") + ("init --from-target" if is_init else shlex.join(args)))
         self.save_file()
-        if is_restore and not is_init:
+        if (is_restore and not is_init) or is_undo:
             self.site.wait_until_target_rests(0.3)
             observer.check_copies()
         before, refused = self.lost_disks if is_init else read_disks(self.site.lab), observer.refused()
-        outcome = self.site.run(args, lambda question: self.answer(question, role != "own"),
+        start = Moment() if is_init else observer.capture()
+        if not is_init:
+            observer.history.look(start)
+        outcome = self.site.run(args, lambda question: "n" if declines else self.answer(question, role != "own"),
                                 self.is_futile, "n1" if is_init else None)
         if is_init and printed.find_latest_origin(outcome.text):
             return outcome
         if outcome.status != 0:
             self.note(f"exit {outcome.status}")
-        if reads_file or is_restore or args[0] == "down" or "rollback" in args:
-            observer.read_services(self.file if reads_file else None, "rollback" in args or "--release" in args)
-        live = observer.wait_for_programs(20 if outcome.status == 0 and role == "own" else 1.5)
-        has_warned = printed.has_risk(outcome.text) or role == "choice" or "is restored" in outcome.text or is_init
+        goes_back = "rollback" in args or "--release" in args or is_undo
+        if reads_file or is_restore or args[0] == "down" or goes_back:
+            observer.read_services(self.file if reads_file else None, goes_back)
+        has_undone = is_undo and bool(printed.find_way_back(outcome.text))
+        live = observer.wait_for_programs(20 if (outcome.status == 0 and role == "own") or has_undone else 1.5)
+        has_replaced = "is restored" in outcome.text or is_init or has_undone
+        has_warned = printed.has_risk(outcome.text) or role == "choice" or has_replaced
         observer.report(observer.writes.judge_live(live, is_advised, has_warned))
         for place, reason in observer.refused().items():
             if is_advised and place not in refused:
                 observer.report([Finding(2, f"after a next step, {reason}")])
+        if is_undo:
+            self.judge_undo(args, outcome, start, live, declines)
         # Without a terminal, --yes is how the user confirms a choice.
         if role == "choice" and outcome.status != 0 and re.search("add --yes|--yes skips", outcome.text) and "--yes" not in args:
             return self.run(*words, "--yes", role=role, at=at)
@@ -89,6 +100,10 @@ class User:
                 outcome.status, self.site.now(), observer.deployed_name(), at, option(args, "--snapshot"),
                 "--release" in args, self.site.has_terminal and "--yes" not in args and not is_init,
                 bool(outcome.questions), observer.writers, live))
+        if not is_undo:
+            self.read_history(args, outcome, start, reads_file)
+        if role == "own" and args[:2] == ["volume", "rm"]:
+            observer.writes.excuse_all_but([*read_disks(self.site.lab).values(), *observer.backed_up()])
         observer.check_copies()
         first_step = printed.find_first_step(outcome.text) if outcome.status != 0 else None
         if first_step and self.run(*first_step, role="next step").status == 0:
@@ -106,6 +121,36 @@ class User:
             if elapsed > 4 or not any("the command said" in finding.text for finding in findings):
                 break
         self.observer.report(findings)
+
+    def read_history(self, args: list[str], outcome: Outcome, start: Moment, is_deploy: bool) -> None:
+        observer = self.observer
+        if args[0] == "init":
+            observer.history.note_loss(set(re.findall(r"The data of (\S+) is restored", outcome.text)))
+        projects = {file.name for file in observer.releases}
+        new_snapshots = [s for s in self.site.repository.snapshots() if s not in observer.snapshots]
+        end = observer.capture()
+        entries = observer.history.read_new(projects, start, end, is_deploy, new_snapshots)
+        if args[0] == "up" and "--no-backup" not in args:
+            observer.report(judge_deploy(start, end, self.file, entries))
+
+    def judge_undo(self, args: list[str], outcome: Outcome, start: Moment, live: dict[str, Files], declines: bool) -> None:
+        observer, project = self.observer, args[2]
+        entry = observer.history.find(project, int(args[3].removeprefix("d")))
+        if entry is None:
+            observer.report([Finding(5, f"the history of {project} has not listed {args[3]}")])
+            return
+        new = observer.history.read_new({project}, start, start, False, [])
+        undo = Undo(entry, start, start, outcome.text, outcome.status, [made.number for made in new], observer.snapshots,
+                    live, "--yes" in args or (self.site.has_terminal and not declines), "--dry-run" in args)
+        for elapsed in polls(lambda: "the disks"):  # where no task waits for it, data is put in place a little later
+            undo.after = observer.capture()
+            findings = list(judge_undo(undo))
+            if elapsed > 4 or not findings:
+                break
+        for made in new:
+            made.note_new_data(undo.after)
+        observer.undos[("undone" if new else "refused" if undo.is_confirmed and not undo.is_dry_run else "described")] += 1
+        observer.report(findings)
 
     def follow(self, text: str, depth: int = 0) -> None:
         """Runs the next steps that a command has printed, one of its choices, and what those print in turn."""
