@@ -6,6 +6,9 @@
 #include "tests/lib/assignments.h"
 #include "tests/sim/project_sim.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 static bool has_agent(const struct node *n)
 {
 	return n->down_ticks == 0 && n->agent_ticks == 0;
@@ -32,6 +35,25 @@ static void set_group(struct node *n, struct share *s, const Pb__VolumeGroup *g)
 		s->report = (Pb__VolumeReport)PB__VOLUME_REPORT__INIT;
 }
 
+/* Returns NULL if there is no such data, and a free entry for "". */
+static struct kept *find_kept(struct share *s, const char *name)
+{
+	for (struct kept *k = s->kept; k < s->kept + KEPT_MAX; k++)
+		if (sw_streq(k->name, name))
+			return k;
+	return NULL;
+}
+
+static void keep(struct share *s, struct data data)
+{
+	const Pb__GroupMember *m = s->group->members[0];
+	struct kept *k = find_kept(s, "");
+
+	REQUIRE(k != NULL);
+	*k = (struct kept){"", data, m->lineage, m->epoch};
+	snprintf(k->name, sizeof k->name, "%s.kept-%" PRIu64, m->name, m->epoch);
+}
+
 static void take_step(struct node *n, int volume, enum plan_step step)
 {
 	struct share *s = &n->shares[volume];
@@ -44,6 +66,8 @@ static void take_step(struct node *n, int volume, enum plan_step step)
 		for (struct task *t = n->tasks; t < n->tasks + n->n_tasks; t++)
 			t->has_lost_volume |=
 				t->service == volume && t->state == PB__TASK_STATE__TASK_RUNNING;
+		if (step == PLAN_KEEP)
+			keep(s, s->data);
 		s->has_kept = true;
 		s->has_data = false;
 		s->data = (struct data){0};
@@ -51,8 +75,19 @@ static void take_step(struct node *n, int volume, enum plan_step step)
 	} else if (step == PLAN_ADOPT_RESTORED) {
 		REQUIRE(!s->has_data);
 		s->has_data = true;
-		s->data = s->restored.data;
+		s->data = s->adopted = s->restored.data;
 		s->restored = (struct side){0};
+	} else if (step == PLAN_ADOPT_KEPT) {
+		struct kept *k = find_kept(s, s->group->members[0]->kept_name);
+
+		REQUIRE(!s->has_data && *k->name != 0);
+		s->has_data = true;
+		s->data = s->adopted = k->data;
+		*k = (struct kept){0};
+	} else if (step == PLAN_CREATE) {
+		REQUIRE(!s->has_data);
+		s->has_data = true;
+		s->data = s->adopted = (struct data){.is_restored = w.has_switched};
 	} else if (step == PLAN_ADOPT_MIRROR) {
 		REQUIRE(!s->has_data);
 		s->has_data = true;
@@ -79,8 +114,11 @@ void node_finish_commit(struct node *n, int volume)
 static void settle(struct node *n, int volume)
 {
 	struct share *s = &n->shares[volume];
+	const char *kept_name = s->group->members[0]->kept_name;
+	bool has_kept = *kept_name != 0 && find_kept(s, kept_name) != NULL;
 	const struct copy_facts facts = {s->has_data,    s->data.write != 0, s->stamp_lineage,
-					 s->stamp_epoch, s->mirror.state,    s->restored.state};
+					 s->stamp_epoch, s->mirror.state,    s->restored.state,
+					 has_kept};
 	enum plan_step step = plan_next_step(s->group, s->group->members[0], n->id, &facts);
 
 	msg_free((ProtobufCMessage *)s->saved);
@@ -121,7 +159,13 @@ static void do_step_of_restore(struct node *n, int volume)
 static void report(const struct node *n, struct share *s)
 {
 	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
+	char *kept = NULL;
 
+	for (struct kept *k = s->kept; k < s->kept + KEPT_MAX; k++)
+		if (*k->name != 0 && k->replacing_epoch == s->group->members[0]->epoch)
+			kept = k->name;
+	s->report.kept = &kept;
+	s->report.n_kept = kept != NULL;
 	s->report.node_id = n->id;
 	s->report.group_id = s->group->id;
 	s->report.transition = s->group->transition;
@@ -129,6 +173,7 @@ static void report(const struct node *n, struct share *s)
 	s->report.joint_id = s->mirror.joint_id;
 	s->report.backup = &s->outcome;
 	volumes_apply_report(tx, &s->report);
+	s->report.kept = NULL;
 	REQUIRE(managers_commit(tx) == 0);
 }
 
@@ -194,7 +239,7 @@ static void run_tasks(struct node *n)
 		bool is_writer = t->service < N_VOLUMES && !t->has_lost_volume &&
 				 t->state == PB__TASK_STATE__TASK_RUNNING;
 
-		if (is_writer && n->frozen_since_ms == 0)
+		if (is_writer && n->frozen_since_ms == 0 && !w.is_silent[t->service])
 			write_once(n, t);
 		if (has_agent(n) && t->must_stop && below(4) == 0) {
 			t->state = PB__TASK_STATE__TASK_SHUTDOWN;
@@ -211,6 +256,14 @@ static void run_tasks(struct node *n)
 	}
 }
 
+static unsigned release_of(const Pb__Task *t)
+{
+	const Pb__Revision *r = store_revision(sim.store, t->revision_id);
+	const char *tag = r != NULL ? strchr(r->task->container->image, ':') : NULL;
+
+	return tag != NULL ? (unsigned)strtoul(tag + 1, NULL, 10) : 0;
+}
+
 /* TASK_ACCEPTED stands for a task that is ready, but has not been told to run. */
 static void apply_task(struct node *n, const Pb__Task *assigned)
 {
@@ -221,7 +274,7 @@ static void apply_task(struct node *n, const Pb__Task *assigned)
 	if (t == n->tasks + n->n_tasks) {
 		REQUIRE(++n->n_tasks < TASKS_MAX);
 		*t = (struct task){assigned->id, (int)assigned->service_id - 1,
-				   PB__TASK_STATE__TASK_ACCEPTED};
+				   PB__TASK_STATE__TASK_ACCEPTED, .release = release_of(assigned)};
 	}
 	t->must_stop |= assigned->desired > PB__TASK_STATE__TASK_RUNNING;
 	if (t->state == PB__TASK_STATE__TASK_ACCEPTED &&

@@ -1,4 +1,4 @@
-/** The world of project_sim.c and standby_sim.c: a project with three volumes, a service without data, and a neighbor. */
+/** The world of project_sim.c, undo_sim.c and standby_sim.c: a project with three volumes, a service without data, and a neighbor. */
 #pragma once
 
 #include "agent/volume/plan.h"
@@ -10,7 +10,8 @@ enum {
 	MAX_PAUSE_MS = GROUP_DEFAULT_MAX_PAUSE_MS,
 	WRITES_MAX = 20000,
 	RUNS_MAX = 1000,
-	TASKS_MAX = 64
+	TASKS_MAX = 64,
+	KEPT_MAX = 8
 };
 /* A service's ID is its number plus 1. The first ones each have the volume with their number. */
 enum { DB, WEB, QUEUE, N_VOLUMES, WORKER = N_VOLUMES, NEIGHBOR, N_SERVICES };
@@ -27,6 +28,12 @@ struct side {
 	uint64_t joint_id; /* as in CopyState */
 };
 
+struct kept {
+	char name[48]; /* "" if the entry is free */
+	struct data data;
+	uint64_t replacing_lineage, replacing_epoch;
+};
+
 /** What a node has of one volume, and its agent's duty for that volume's group. */
 struct share {
 	bool has_data, has_kept;
@@ -34,7 +41,8 @@ struct share {
 	uint64_t stamp_lineage, stamp_epoch;
 	struct side mirror, restored;
 	struct side prepared; /* a stored update with its commit record, if `joint_id` is set */
-	struct data adopted;  /* what the mirror had when it was promoted */
+	struct data adopted;  /* what the data had when it was last put in place */
+	struct kept kept[KEPT_MAX];
 	Pb__VolumeGroup *saved;
 	/* The agent's memory. */
 	Pb__VolumeGroup *group;
@@ -51,6 +59,7 @@ struct task {
 	bool must_stop;
 	bool is_restored;     /* it has started on restored data, or beside it */
 	bool has_lost_volume; /* what it writes to has been put aside */
+	unsigned release;     /* its image's tag */
 };
 
 struct node {
@@ -77,6 +86,7 @@ extern struct world {
 	struct snapshot snapshot;            /* the last one that was written */
 	bool has_switched;                   /* to restored data */
 	bool has_started[N_SERVICES];        /* since then */
+	bool is_silent[N_VOLUMES];           /* its tasks write nothing */
 } w;
 
 extern const char *const volume_names[N_VOLUMES];

@@ -1,10 +1,13 @@
 """Gives the rules right and wrong answers, without a cluster."""
 import unittest
+from dataclasses import replace
 
 from . import printed
 from .facts import DAY_S, SENT_FILE, Keep, Member, Mount, Snapshot
+from .project import Project, Volume
 from .restores import Restore, judge_restore
 from .retention import Policies, judge_first_backups, judge_removals, never_lower
+from .undos import Entry, Moment, Undo, judge_deploy, judge_pins, judge_undo
 from .writes import Writes, list_refused
 
 
@@ -162,6 +165,86 @@ class Retention(Verdicts):
         self.assertEqual(never_lower(frozenset([Keep(1, 3)]), frozenset([Keep(30, 0)])), {Keep(30, 3)})
 
 
+class Undos(Verdicts):
+    OLD = Project("shop", None, Volume("db", True), Volume("app", True), has_folder=False, backs_up_first=True)
+    NEW = replace(OLD, app_version=2)
+    DONE = "Done. To take this back: swarmctl stack undo shop d2"
+
+    @staticmethod
+    def moment(release: Project | None, app: tuple[int, frozenset[str]], kept: tuple | None = None) -> Moment:
+        """Takes the inode and the files of the live data, and of the kept data."""
+        data = {"app": app} | ({"app.kept-2": kept} if kept else {})
+        return Moment({name: found for name, (_, found) in data.items()},
+                      {name: frozenset([("n1", inode)]) for name, (inode, _) in data.items()},
+                      {"app": release} if release else {}, {"app": "pid 1"} if release else {})
+
+    def setUp(self) -> None:
+        self.saved, self.later = files(1, version=1), files(1, 2, version=1) | {"version-2"}
+        self.entry = Entry("shop", 1, self.moment(self.OLD, (10, self.saved)), True, [backup(1, "app", kind="extra")])
+        self.now = self.moment(self.NEW, (10, self.later))
+        self.right = self.moment(self.OLD, (11, self.saved), (10, self.later))
+
+    def judge(self, after: Moment, **changes):
+        undo = Undo(self.entry, self.now, after, self.DONE, 0, [2], self.entry.backups, {"/app": after.files("app")})
+        return judge_undo(replace(undo, **changes))
+
+    def refuse(self, after: Moment, **changes):
+        return self.judge(after, **{"text": "no", "status": 1, "new_entries": []} | changes)
+
+    def test_the_writes_and_the_release_return_together(self) -> None:
+        self.expect(self.judge(self.right))
+        self.expect(self.judge(replace(self.right, deployed={"app": self.NEW})), "app_version=2")
+        self.expect(self.judge(self.moment(self.OLD, (10, self.later))), "instead of row-1 version-1")
+
+    def test_the_later_release_must_not_have_touched_the_earlier_data(self) -> None:
+        after = self.moment(self.OLD, (11, self.saved | {"version-2"}), (10, self.later))
+        self.expect(self.judge(after), "app has row-1 version-1 version-2")
+
+    def test_the_program_must_run_on_that_data(self) -> None:
+        self.expect(self.judge(self.right, live={}), "no program runs on app")
+        self.expect(self.judge(self.right, live={"/app": self.later}), "the program sees row-1 row-2")
+
+    def test_what_is_replaced_is_kept_under_one_new_entry(self) -> None:
+        self.expect(self.judge(self.moment(self.OLD, (11, self.saved))), "has not kept row-1 row-2")
+        self.expect(self.judge(self.right, new_entries=[2, 3]), "has made the entries [2, 3]")
+
+    def test_it_needs_a_yes(self) -> None:
+        self.expect(self.judge(self.right, is_dry_run=True), "nobody had said so")
+        self.expect(self.judge(self.right, is_confirmed=False), "nobody had said so")
+        self.expect(self.refuse(self.now, is_confirmed=False))
+
+    def test_a_project_that_is_down_stays_down(self) -> None:
+        down = replace(self.now, deployed={})
+        self.expect(self.judge(replace(self.right, deployed={}), before=down))
+        self.expect(self.judge(self.right, before=down), "instead of None")
+
+    def test_a_refusal_needs_a_missing_piece_and_changes_nothing(self) -> None:
+        self.expect(self.refuse(self.now), "although all its pieces are there")
+        self.expect(self.refuse(self.now, snapshots=[]))
+        self.expect(self.refuse(self.now, snapshots=[], status=0), "exited with 0")
+        self.expect(self.refuse(self.right, snapshots=[]), "app has changed", "kept-2 has changed", "the release has changed")
+        self.expect(self.refuse(replace(self.now, processes={}), snapshots=[]), "app was stopped")
+
+    def test_kept_data_is_known_by_its_directory_and_not_by_its_name(self) -> None:
+        self.entry, self.now = Entry("shop", 1, self.now), self.right
+        self.entry.note_replacements(self.now)
+        self.entry.note_kept_data(self.now)
+        self.expect(self.judge(self.moment(self.NEW, (10, self.later), (11, self.saved))))
+        self.expect(self.refuse(self.now), "although all its pieces are there")
+        self.entry.note_kept_data(self.moment(self.OLD, (11, self.saved), (12, self.later)))
+        self.expect(self.refuse(self.now))
+
+    def test_a_deploy_of_another_image_has_a_backup(self) -> None:
+        self.expect(judge_deploy(self.entry.before, self.now, self.NEW, [self.entry]))
+        self.expect(judge_deploy(self.entry.before, self.now, self.NEW, []), "app was deployed without a backup")
+        self.expect(judge_deploy(self.now, self.now, self.NEW, []))
+
+    def test_the_last_ten_entries_keep_their_backups(self) -> None:
+        later = [Entry("shop", number, self.now) for number in range(2, 12)]
+        self.expect(judge_pins(self.entry.backups, [self.entry, *later[:-1]]), "although d1 of shop names it")
+        self.expect(judge_pins(self.entry.backups, [self.entry, *later]))
+
+
 class Advice(unittest.TestCase):
     def test_next_steps_have_no_placeholder(self) -> None:
         text = "To go back, run: swarmctl stack rollback shop\n  Next step: swarmctl node rm NODE\n"
@@ -173,6 +256,11 @@ class Advice(unittest.TestCase):
         text += "To return to the other:  swarmctl stack rollback shop 8\n"
         self.assertEqual(printed.find_choices(text), [["volume", "forget", "old"], ["stack", "rollback", "shop", "8"]])
         self.assertEqual(printed.find_next_steps(text), [])
+
+    def test_the_way_back_from_an_undo_is_no_advice(self) -> None:
+        text = "To take this back: swarmctl stack undo shop d8\n"
+        self.assertEqual(printed.find_way_back(text), ["stack", "undo", "shop", "d8"])
+        self.assertEqual(printed.find_choices(text) + printed.find_next_steps(text), [])
 
 
 if __name__ == "__main__":
