@@ -14,6 +14,7 @@
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
+#include <inttypes.h>
 #include <unistd.h>
 
 static json_t *format_size(uint64_t n_bytes, bool is_partial)
@@ -65,6 +66,34 @@ static json_t *make_row(const Pb__DataItem *item, json_t *owned_size)
 			 item->leftover != NULL ? item->leftover->remove_command : "");
 }
 
+static void print_ways_back(FILE *f, const Pb__DataListReply *list)
+{
+	sw_autostrv char **commands = NULL;
+	bool has_kept_data = false, has_single_pieces = false;
+
+	for (size_t i = 0; i < list->n_items; i++) {
+		const Pb__Leftover *l = list->items[i]->leftover;
+
+		if (l == NULL || *l->original == 0)
+			continue;
+		if (!has_kept_data)
+			fputs("Kept data may have writes that exist nowhere else.\n", f);
+		has_kept_data = true;
+		has_single_pieces |= *l->undo_command == 0;
+		if (*l->undo_command == 0 || sw_strv_has(commands, l->undo_command))
+			continue;
+		commands = sw_strv_add(commands, l->undo_command);
+		fprintf(f,
+			"To put back all that d%" PRIu64
+			" replaced, and set later writes aside: %s\n",
+			l->change, l->undo_command);
+	}
+	if (has_single_pieces)
+		fputs("What no undo returns can be put back alone, with \"swarmctl volume adopt "
+		      "VOLUME --from KEPT\". It may then not match the other data.\n",
+		      f);
+}
+
 /* `rows` are those of the list's items, in the same order. */
 static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t *rows,
 			   struct sw_error *err)
@@ -73,7 +102,6 @@ static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t 
 		"table {{.Name}}\t{{.Size}}\t{{.Since}}\t{{.Reason}}\t{{.ToDeleteIt}}";
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 22);
 	sw_autojson json_t *leftovers = json_array();
-	bool has_kept_data = false;
 
 	for (size_t i = 0; i < list->n_items; i++) {
 		const Pb__Leftover *l = list->items[i]->leftover;
@@ -81,7 +109,6 @@ static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t 
 
 		if (l == NULL || row == NULL)
 			continue;
-		has_kept_data |= *l->original != 0;
 		json_array_append_new(
 			leftovers,
 			json_pack("{sO, sO, so, ss, ss}", "Name", json_object_get(row, "Name"),
@@ -95,10 +122,7 @@ static int print_leftovers(FILE *f, const Pb__DataListReply *list, const json_t 
 		return err->code;
 	fprintf(f, "\nNo service uses the following data. It stays until you delete it.\n%s",
 		sw_buf_str(&text));
-	if (has_kept_data)
-		fputs("Kept data may have writes that exist nowhere else. To put it back, use "
-		      "\"swarmctl volume adopt VOLUME --from KEPT\".\n",
-		      f);
+	print_ways_back(f, list);
 	return 0;
 }
 

@@ -1,6 +1,7 @@
 /* `stack promote`. The leader makes the plan, and words it (manager/volumes/project_promotion.c). */
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/way_back.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/two_sets.h"
 #include "proto/msg.h"
@@ -76,10 +77,12 @@ int cmd_stack_promote(struct cli *cli, struct sw_error *err)
 	rc = rc ?: confirm_and_begin(cli, &begun, err);
 	if (rc != 0 || begun == NULL || cli_flag_is_on(cli, "detach"))
 		return rc;
-	if (await_data(cli, begun, err) != 0)
-		return err->code;
-	if (begun->is_deployed)
-		return volume_await_stack(cli, cli->args[0], err);
-	printf("To start the services, run this in the project's folder: swarmctl up -d\n");
-	return 0;
+	rc = await_data(cli, begun, err);
+	if (rc == 0 && begun->is_deployed)
+		rc = volume_await_stack(cli, cli->args[0], err);
+	else if (rc == 0)
+		printf("To start the services, run this in the project's folder: swarmctl up -d\n");
+	way_back_announce(cli->client, cli_reporter(cli), cli->args[0], /* number */ 0,
+			  begun->operation_id);
+	return rc;
 }

@@ -506,7 +506,7 @@ int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 	if (!sw_streq(snapshot->host, backups->origin))
 		printf(", from the cluster %s", snapshot->host);
 	printf(".%s\n", backups->n_members > 0 && *request.new_name == 0
-				? " The data that it replaces is kept (swarmctl volume ls)."
+				? " The data that it replaces is kept."
 				: "");
 	fflush(stdout);
 	return volume_follow_operation(cli, started, err);

@@ -1,10 +1,10 @@
 /* `volume carry`. */
 #include "base/mem.h"
 #include "base/str.h"
+#include "cli/backup/way_back.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/carry_check.h"
 #include "cli/deploy/wait.h"
-#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
@@ -48,51 +48,6 @@ static int check_first(struct cli *cli, Pb__VolumeCarryRequest request, struct s
 	return carry_check_list(&check, plan->carries, err);
 }
 
-/* Returns the kept data that the change has made of `name`, or NULL. */
-static const Pb__DataItem *find_replaced(const Pb__DataListReply *list, const char *name,
-					 uint64_t change)
-{
-	for (size_t i = 0; i < list->n_items; i++) {
-		const Pb__Leftover *l = list->items[i]->leftover;
-
-		if (l != NULL && l->change == change && sw_streq(l->original, name))
-			return list->items[i];
-	}
-	return NULL;
-}
-
-/* Returns NULL unless a node has reported what the carry has replaced. The caller frees the result. */
-static char *find_way_back(struct cli *cli, const Pb__VolumeCarryReply *started)
-{
-	const char *name = started->carries->items[0]->to;
-	Pb__DataListRequest request = PB__DATA_LIST_REQUEST__INIT;
-	sw_automsg Pb__DataListReply *list = NULL;
-	struct sw_error ignored; /* the failure of the services is the one to report */
-
-	request.stack = started->project;
-	if (cli_call_rpc(cli, METHOD_DataList, &request.base, &list, &ignored) != 0)
-		return NULL;
-	const Pb__DataItem *kept = find_replaced(list, name, started->change);
-
-	if (kept == NULL)
-		return NULL;
-	sw_autofree char *adopt = tie_command("adopt", name), *from = tie_quote(kept->name);
-
-	return sw_asprintf("%s %s --from %s --alone", adopt, kept->node, from);
-}
-
-/* A rollback would return to another release, and leave the copy where it is. */
-static void print_way_back(struct cli *cli, const Pb__VolumeCarryReply *started)
-{
-	sw_autofree char *command = started->change != 0 ? find_way_back(cli, started) : NULL;
-
-	if (command != NULL)
-		fprintf(stderr, "To take the copy back, run: %s\n", command);
-	else
-		fprintf(stderr, "To see what the copy has replaced, run: swarmctl stack data %s\n",
-			started->project);
-}
-
 static int follow(struct cli *cli, const Pb__VolumeCarryReply *started, struct sw_error *err)
 {
 	const Pb__Carry *carry = started->carries->items[0];
@@ -109,8 +64,9 @@ static int follow(struct cli *cli, const Pb__VolumeCarryReply *started, struct s
 	int rc = wait_until_converged(cli_waiting(cli), started->stack_id, 0 /* all services */,
 				      /* rollback_requested */ false, err);
 
-	if (rc != 0)
-		print_way_back(cli, started);
+	/* A rollback would return to another release, and leave the copy where it is. */
+	way_back_announce(cli->client, cli_reporter(cli), started->project, started->change,
+			  /* operation_id */ 0);
 	return rc;
 }
 

@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "cli/backup/project_calls.h"
 #include "cli/backup/restore_report.h"
+#include "cli/backup/way_back.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/cmd/waits.h"
 #include "cli/deploy/wait_affected.h"
@@ -159,18 +160,14 @@ int volume_note_routes(struct cli *cli, struct sw_error *err)
 	return cli_shared_flag(cli, "detach") ? 0 : cli_note_routes(cli, err);
 }
 
-int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)
+static int await_outcome(struct cli *cli, const Pb__VolumeReply *started,
+			 const Pb__VolumeStatusReply *in_place, struct sw_error *err)
 {
-	sw_automsg Pb__VolumeStatusReply *in_place = NULL, *later = NULL;
-
-	if (cli_shared_flag(cli, "detach"))
-		return 0;
-	if (await_data(cli, started, &in_place, err) != 0)
-		return err->code;
-	SW_ASSERT(in_place != NULL);
+	sw_automsg Pb__VolumeStatusReply *later = NULL;
 	sw_autofree char *name = group_display_name(in_place->group);
 
 	restore_report_own_paths(cli_reporter(cli), in_place);
+	cli_waiting(cli)->has_replaced_data = in_place->change != NULL;
 	if (await_users(cli, in_place->group, err) != 0)
 		return sw_wrap(err, "%s %s on %s", name,
 			       in_place->group->n_members > 1 ? "are" : "is", in_place->primary);
@@ -181,6 +178,21 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 	print_outcome(name,
 		      later == NULL || has_other_operation(later, started) ? in_place : later);
 	return 0;
+}
+
+int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)
+{
+	sw_automsg Pb__VolumeStatusReply *in_place = NULL;
+
+	if (cli_shared_flag(cli, "detach"))
+		return 0;
+	if (await_data(cli, started, &in_place, err) != 0)
+		return err->code;
+	SW_ASSERT(in_place != NULL);
+	int rc = await_outcome(cli, started, in_place, err);
+
+	way_back_print(cli_reporter(cli), in_place->change);
+	return rc;
 }
 
 /* ---- move ---- */

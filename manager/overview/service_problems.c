@@ -4,13 +4,13 @@
 #include "manager/data/history.h"
 #include "manager/overview/internal.h"
 #include "manager/store/completion.h"
+#include "manager/volumes/history_view.h"
 #include "proto/condition/task.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 
@@ -134,19 +134,7 @@ static bool deploy_has_changed_data(const struct store *store, const Pb__Service
 	return false;
 }
 
-/* Returns the node that still keeps what the change has replaced, or NULL. */
-static const struct store_object *find_keeper(const struct store *s, const Pb__DataChange *change,
-					      const Pb__ReplacedData *piece)
-{
-	struct store_iter it = {0};
-
-	for (const Pb__VolumeCopy *c; (c = store_next_volume_copy(s, piece->kept, &it)) != NULL;)
-		if (c->node_id == piece->node_id && history_find_maker(s, c) == change)
-			return store_get(s, PB__KIND__KIND_NODE, c->node_id);
-	return NULL;
-}
-
-/* Returns the change that has lately given the service other files, unless a deploy has followed. */
+/* Returns the change that has lately given the service other files or a release, unless a deploy has followed. */
 static const Pb__DataChange *find_recent_change(const struct survey *sv, const Pb__Service *s)
 {
 	const Pb__Stack *stack = store_stack(sv->store, s->stack_id);
@@ -155,6 +143,9 @@ static const Pb__DataChange *find_recent_change(const struct survey *sv, const P
 
 	if (change == NULL || sv->context->now_ms - change->created_ms > RECENT_CHANGE_MS)
 		return NULL;
+	/* A migration changes data that the services which need it don't mount. */
+	if (change->n_backups > 0)
+		return change;
 	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
 
 	for (size_t i = 0; i < change->n_pieces; i++)
@@ -164,28 +155,18 @@ static const Pb__DataChange *find_recent_change(const struct survey *sv, const P
 }
 
 /* A program may refuse the files that it has been given, and no rollback brings its own back. */
-static void offer_replaced_data(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s,
-				const Pb__DataChange *change)
+static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__DataChange *change)
 {
-	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+	char *command = history_view_advise_undo(sv->store, change);
 
-	for (size_t i = 0; i < change->n_pieces; i++) {
-		const Pb__ReplacedData *piece = change->pieces[i];
-		const struct store_object *node = find_keeper(sv->store, change, piece);
+	if (command == NULL)
+		return;
+	sw_autofree char *label = sw_asprintf(
+		"To return %s to its data%s from before %s, and set later writes aside",
+		change->project, change->new_generation_id != 0 ? " and its release" : "",
+		history_describe_kind(change->kind));
 
-		if (node == NULL || ties_find(&ties, piece->name) == NULL)
-			continue;
-		sw_autofree char *name = member_display_name(piece->name);
-		sw_autofree char *adopt = tie_command("adopt", piece->name);
-		sw_autofree char *kept = tie_quote(piece->kept);
-		sw_autofree char *label =
-			sw_asprintf("To give %s the files again that it had before %s", name,
-				    history_describe_kind(change->kind));
-
-		problem_add_choice(problem, label,
-				   sw_asprintf("%s %s --from %s --alone", adopt,
-					       store_object_name(PB__KIND__KIND_NODE, node), kept));
-	}
+	problem_add_choice(problem, label, command);
 }
 
 static bool is_paused_update(const struct finding *f)
@@ -211,13 +192,20 @@ static bool is_only_restart(const Pb__Service *s)
 	return msg_equal(&before->base, &s->spec->base);
 }
 
+/* Swarm's own rollback returns no data, and a migration that has failed may have changed some. */
+static bool is_failure_of_release(const struct finding *f)
+{
+	return is_paused_update(f) || f->kind == FINDING_ROLLED_BACK ||
+	       f->kind == FINDING_RUN_FAILED;
+}
+
 static void advise_after_data_change(const struct survey *sv, Pb__Problem *problem,
 				     const struct condition *c, const struct finding *f)
 {
 	const Pb__Service *s = c->service;
 	bool has_failed_to_restart = is_paused_update(f) && is_only_restart(s);
 
-	if (!is_paused_update(f) && !is_failure_of_program(f))
+	if (!is_failure_of_release(f) && !is_failure_of_program(f))
 		return;
 	const Pb__DataChange *change = find_recent_change(sv, s);
 
@@ -232,7 +220,7 @@ static void advise_after_data_change(const struct survey *sv, Pb__Problem *probl
 	if (has_failed_to_restart)
 		problem_set_next_step(problem,
 				      sw_asprintf("swarmctl service logs %s", s->spec->name));
-	offer_replaced_data(sv, problem, s, change);
+	offer_undo(sv, problem, change);
 }
 
 static void check_service(struct survey *sv, const struct condition *c)

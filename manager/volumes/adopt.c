@@ -9,7 +9,9 @@
 #include "base/str.h"
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
+#include "manager/data/history.h"
 #include "manager/sched/holders.h"
+#include "manager/volumes/history_view.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
@@ -291,15 +293,51 @@ static void describe_name(const struct adoption *a, const char *name, struct sw_
 	sw_buf_add_char(b, '\n');
 }
 
-/* A promotion has replaced all of a project's data at once, but this puts back only one group. */
+/* Returns the entry of a project's history that has made the kept data, or NULL. */
+static const Pb__DataChange *find_maker(const struct adoption *a)
+{
+	sw_autofree char *kept = kept_name_of(a, a->name);
+	const Pb__VolumeCopy *c = copies_find(a->tx, kept, a->target->id);
+	const Pb__DataChange *e =
+		c != NULL ? history_find_maker(store_tx_get_store(a->tx), c) : NULL;
+
+	return e != NULL && *e->project != 0 ? e : NULL;
+}
+
+static char **list_pieces(const Pb__DataChange *e)
+{
+	char **names = NULL;
+
+	for (size_t i = 0; i < e->n_pieces; i++)
+		names = sw_strv_add(names, e->pieces[i]->name);
+	return names;
+}
+
+static char *describe_whole_way_back(const struct store *s, const Pb__DataChange *maker,
+				     const char *project)
+{
+	sw_autofree char *undo = maker != NULL ? history_view_advise_undo(s, maker) : NULL;
+
+	if (undo != NULL)
+		return sw_asprintf("To put back all that was replaced with it: %s", undo);
+	return sw_asprintf("\"swarmctl stack data %s\" lists what else was kept", project);
+}
+
+/* A restore or a promotion has replaced a project's data at once, but this puts back only one group. */
 static void warn_of_other_instant(const struct adoption *a, Pb__VolumeReply *reply)
 {
 	const Pb__VolumeGroup *g = copies_find_group(a->tx, a->name);
 
-	if (g == NULL || !has_kept(a, a->name) || *group_policy(g)->standby_project == 0)
+	if (g == NULL || !has_kept(a, a->name))
 		return;
-	const char *project = g->policy->standby_project;
-	sw_autostrv char **names = project_list_data(a->tx, project);
+	const Pb__DataChange *maker = find_maker(a);
+	bool has_joint_standby = *group_policy(g)->standby_project != 0;
+
+	if (!has_joint_standby && maker == NULL)
+		return;
+	const char *project = has_joint_standby ? g->policy->standby_project : maker->project;
+	sw_autostrv char **names =
+		has_joint_standby ? project_list_data(a->tx, project) : list_pieces(maker);
 	sw_auto(sw_buf) struct sw_buf others = SW_BUF_INIT(65536);
 
 	for (size_t i = 0; i < sw_strv_len(names); i++) {
@@ -310,12 +348,14 @@ static void warn_of_other_instant(const struct adoption *a, Pb__VolumeReply *rep
 	}
 	if (others.len == 0)
 		return;
+	sw_autofree char *way_back =
+		describe_whole_way_back(store_tx_get_store(a->tx), maker, project);
+
 	msg_add(&reply->warnings, &reply->n_warnings,
 		sw_asprintf(
 			"the rest of %s's data stays as it is now (%s), so the two may not match, "
-			"like a row whose file is missing. \"swarmctl stack data %s\" lists what "
-			"else was kept",
-			project, sw_buf_str(&others), project));
+			"like a row whose file is missing. %s",
+			project, sw_buf_str(&others), way_back));
 }
 
 /* Adds the question, and a warning for each thing that stays behind. */

@@ -1,10 +1,10 @@
 #include "manager/volumes/history_view.h"
 
-#include "base/assert.h"
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/volumes/row.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
@@ -171,17 +171,40 @@ static char *summarize(const Pb__DataChange *e)
 	return sw_buf_take(&b);
 }
 
+static char *make_undo_command(const Pb__DataChange *e)
+{
+	return sw_asprintf("swarmctl stack undo %s d%" PRIu64, e->project, e->number);
+}
+
+/* Data outside projects changes one group at a time, and an adoption takes the whole group along. */
+static char *make_adopt_command(const struct store *s, const Pb__DataChange *e)
+{
+	for (size_t i = 0; i < e->n_pieces; i++) {
+		const Pb__ReplacedData *piece = e->pieces[i];
+
+		if (*piece->kept == 0)
+			continue;
+		sw_autofree char *adopt = tie_command("adopt", piece->name);
+		sw_autofree char *kept = tie_quote(piece->kept);
+
+		return sw_asprintf("%s %s --from %s", adopt, row_node_name(s, piece->node_id),
+				   kept);
+	}
+	return NULL;
+}
+
 Pb__HistoryItem *history_view_describe(const struct store *s, const Pb__DataChange *e)
 {
-	SW_ASSERT(*e->project != 0);
 	Pb__HistoryItem *item = msg_new(&pb__history_item__descriptor);
 	sw_autofree char *obstacle = find_lasting_obstacle(s, e);
 
 	item->entry = msg_clone(&e->base);
 	item->summary = summarize(e);
 	if (obstacle == NULL) {
-		item->undo_command =
-			sw_asprintf("swarmctl stack undo %s d%" PRIu64, e->project, e->number);
+		sw_autofree char *command =
+			*e->project != 0 ? make_undo_command(e) : make_adopt_command(s, e);
+
+		msg_set_str(&item->undo_command, command ?: "");
 		obstacle = find_absent_node(s, e);
 	}
 	msg_set_str(&item->obstacle, obstacle ?: "");
@@ -225,7 +248,7 @@ const Pb__DataChange *history_view_find_for_group(const struct store *s, const P
 		return NULL;
 	for (const Pb__DataChange *e;
 	     (e = (const Pb__DataChange *)store_next(s, PB__KIND__KIND_DATA_CHANGE, &it)) != NULL;)
-		if (e->operation_id == op->id && *e->project != 0)
+		if (e->operation_id == op->id)
 			return e;
 	return NULL;
 }

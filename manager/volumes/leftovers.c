@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/data/history.h"
 #include "manager/store/features.h"
+#include "manager/volumes/history_view.h"
 #include "manager/volumes/row.h"
 #include "proto/held_data.h"
 #include "proto/local_data.h"
@@ -90,6 +91,9 @@ static void describe_kept(const struct store *s, const Pb__VolumeCopy *c, Pb__Le
 		msg_set_str(&l->reason, "set aside when other files took its name");
 		return;
 	}
+	sw_autofree char *undo = history_view_advise_undo(s, maker);
+
+	msg_set_str(&l->undo_command, undo ?: "");
 	l->change = maker->number;
 	l->reason =
 		sw_asprintf("replaced by %s (d%" PRIu64 "%s%s)", history_describe_kind(maker->kind),

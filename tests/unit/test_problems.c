@@ -701,7 +701,7 @@ static void a_service_that_fails_after_a_restore_is_offered_its_earlier_files(vo
 	apply("TASK shop restarting: true restarts: 7");
 	sw_autofree char *offer = first_choice();
 
-	assert_string_equal(offer, "swarmctl volume adopt shop_a n1 --from shop_a.kept-2 --alone");
+	assert_string_equal(offer, "swarmctl stack undo shop d1");
 	w->now_ms += 1000;
 	apply("STACK shop generation: 2; STACK_GENERATION h stack_id: shop generation: 2");
 	sw_autofree char *after_deploy = first_choice();

@@ -1,0 +1,14 @@
+/** Reads a project's history, and tells how to take an entry back (docs/protocols/history.md#advice). */
+#pragma once
+
+#include "cli/client/client.h"
+#include "cli/client/reporter.h"
+
+/** Lists the project's entries. A manager before release 0.6 has none. `err` stays as it is on success. */
+int way_back_list(struct client *client, const char *project, Pb__StackHistoryReply **ret,
+		  struct sw_error *err) SW_MUST_CHECK;
+/** Prints the command that takes the entry back. Prints nothing if there is none, or `item` is NULL. */
+void way_back_print(const struct reporter *out, const Pb__HistoryItem *item);
+/** Likewise, for the project's entry with this number, or else for that of this operation. */
+void way_back_announce(struct client *client, const struct reporter *out, const char *project,
+		       uint64_t number, uint64_t operation_id);
