@@ -786,7 +786,7 @@ static void viewers_are_read_only(void **state)
 	assert_string_equal(viewer_methods.data,
 			    "/StackApply/StackRollback/ClusterGet/List/Watch/"
 			    "Overview/Explain/HttpList/ImageResolve/"
-			    "VolumeStatus/DataList/Quorum/ServiceLogs/HttpLogs/History/"
+			    "VolumeStatus/DataList/StackHistory/Quorum/ServiceLogs/HttpLogs/History/"
 			    "NodeImages/Usage/Volumes/NetCheck");
 }
 
