@@ -31,6 +31,7 @@ static const struct column_rule rules[] = {
 	{"ID", WORTH_DETAIL, .beside = "Names"},
 	{"ID", WORTH_DETAIL, .beside = "Hostname"},
 	{"ID", WORTH_NAME, .cut = CUT_MIDDLE},
+	{"Data", WORTH_NAME, .beside = "Changes"},
 	{"Service", WORTH_DETAIL, .beside = "Name"},
 	{"Service", WORTH_NAME, .cut = CUT_MIDDLE},
 	{"Address", WORTH_DETAIL, .beside = "Operator"},

@@ -710,6 +710,30 @@ static void a_service_that_fails_after_a_restore_is_offered_its_earlier_files(vo
 	tear_down();
 }
 
+static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(void **state)
+{
+	(void)state;
+	set_up("6");
+	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1");
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+	Pb__DataChange *e = history_need_entry(
+		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
+
+	msg_add(&e->backups, &e->n_backups,
+		msg_text_read(&pb__saved_point__descriptor, "target: vault"));
+	commit(w, tx);
+	store_tx_free(tx);
+	apply("TASK shop restarting: true restarts: 7");
+	sw_autofree char *without_target = first_choice();
+
+	assert_string_equal(without_target, "");
+	apply("BACKUP_TARGET vault spec { name: vault }");
+	sw_autofree char *offer = first_choice();
+
+	assert_string_equal(offer, "swarmctl stack undo shop d1");
+	tear_down();
+}
+
 static void a_remark_is_listed_last_and_does_not_count(void **state)
 {
 	(void)state;
@@ -778,6 +802,8 @@ int main(void)
 		cmocka_unit_test(a_rollback_that_would_hide_data_is_no_next_step),
 		cmocka_unit_test(a_restore_is_the_next_step_only_while_no_copy_can_be_reached),
 		cmocka_unit_test(a_service_that_fails_after_a_restore_is_offered_its_earlier_files),
+		cmocka_unit_test(
+			a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work),
 		cmocka_unit_test(a_remark_is_listed_last_and_does_not_count),
 		cmocka_unit_test(an_alert_from_before_an_upgrade_gets_its_code_without_an_event),
 		cmocka_unit_test(an_operator_of_one_project_has_no_other_subject_explained),

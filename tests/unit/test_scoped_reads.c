@@ -49,6 +49,8 @@ static const char *const objects[] = {
 	"STACK id: s2 name: shop_x removed_by: theirs",
 	"STACK_GENERATION id: g1 stack_id: s1 actor: ours",
 	"STACK_GENERATION id: g2 stack_id: s2 actor: theirs",
+	"DATA_CHANGE id: d1 project: shop number: 1 actor: ours",
+	"DATA_CHANGE id: d2 project: shop_x number: 1 actor: theirs",
 	"SERVICE id: 1svca00000000 stack_id: s1 revision_id: r1 spec { name: shop_x_ours replicas: "
 	"1" OF("shop") TASK_SPEC("ours") "}",
 	"SERVICE id: 1svcbtheirs00 stack_id: s2 revision_id: r2 spec { name: shop_x_theirs "
@@ -362,6 +364,9 @@ static void no_reply_has_another_projects_marker(void **state)
 		expect(f.full, cases[i][0], "theirs");
 		expect(f.ci, cases[i][0], cases[i][1]);
 	}
+	expect(f.full, "StackHistory stack: shop_x", "theirs");
+	expect(f.ci, "StackHistory stack: shop_x", "asked: nothing");
+	expect(f.ci, "StackHistory stack: shop", "actor: \"ours\"");
 	expect(f.ci, "StackBackups stack: shop_x", OUTSIDE);
 	expect(f.ci, "StackBackups target: far", OUTSIDE);
 }
