@@ -4,6 +4,7 @@
  */
 #include "base/assert.h"
 #include "base/str.h"
+#include "cli/backup/undo.h"
 #include "cli/cmd/cmd.h"
 #include "cli/dashboard/dashboard.h"
 #include "cli/deploy/request.h"
@@ -113,6 +114,46 @@ static int prepare_deploy(void *arg, struct dashboard_deploy *upload, struct sw_
 	return rc;
 }
 
+/* The plan is made anew, so nothing is held for a page that never answers. */
+static int undo_with(struct client *client, FILE *text, struct dashboard_undo *wish,
+		     struct sw_error *err)
+{
+	int unused_status = 0;
+	sw_auto(reporter) struct reporter out = {
+		.out = text, .out_fd = -1, .err = text, .exit_status = &unused_status};
+	sw_auto(undo) struct undo u = {client, &out, wish->stack, wish->number};
+
+	if (undo_prepare(&u, err) != 0)
+		return err->code;
+	wish->key = u.plan->key;
+	if (wish->confirmed_key == 0)
+		return 0;
+	if (wish->confirmed_key != u.plan->key)
+		return sw_fail(err, SW_ECONFLICT, "%s has changed since the plan was made",
+			       wish->stack);
+	if (undo_run(&u, err) != 0)
+		return err->code;
+	wish->new_number = u.new_number;
+	return 0;
+}
+
+static int undo_for_page(void *arg, struct dashboard_undo *wish, struct sw_error *err)
+{
+	struct client *client;
+	size_t length;
+
+	if (open_own_client(arg, &client, err) != 0)
+		return err->code;
+	FILE *text = open_memstream(&wish->text, &length);
+
+	SW_ASSERT(text != NULL);
+	int rc = undo_with(client, text, wish, err);
+
+	fclose(text);
+	client_free(client);
+	return rc;
+}
+
 /*
  * Makes a test call, so that connection problems appear in the terminal before the URL is printed.
  * Sets *ret_loop to the client's event loop.
@@ -139,6 +180,7 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 		.connect = open_manager_channel,
 		.prepare_deploy = prepare_deploy,
 		.prepare_rollback = prepare_rollback,
+		.undo = undo_for_page,
 		.arg = cli,
 	};
 	sw_autofree char *url = NULL;

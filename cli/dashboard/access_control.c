@@ -72,6 +72,7 @@ static const struct {
 	{"HttpList", ALLOW_ALWAYS},
 	{"HttpLogs", ALLOW_ALWAYS},
 	{"DataList", ALLOW_ALWAYS},
+	{"StackHistory", ALLOW_ALWAYS},
 	{"List", ALLOW_NEVER, is_allowed_list_request},
 	{"Watch", ALLOW_NEVER, is_allowed_watch_request},
 	{"StackApply", ALLOW_IN_WRITE_MODE, is_dry_run_apply},

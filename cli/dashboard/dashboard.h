@@ -23,6 +23,17 @@ struct dashboard_deploy {
 /** Refuses files that need their real directory. */
 int dashboard_check_upload(const struct compose_result *loaded, struct sw_error *err) SW_MUST_CHECK;
 
+/** An undo of one entry of a project's history, or only its plan. */
+struct dashboard_undo {
+	const char *stack;
+	uint64_t number;
+	uint64_t confirmed_key; /* that of the plan which the user has seen; 0 asks for a plan */
+	/* The results. The dashboard frees the text. */
+	char *text; /* what `stack undo` prints */
+	uint64_t key;
+	uint64_t new_number; /* of the entry that the undo has made */
+};
+
 /** The settings and callbacks that the caller provides. */
 struct dashboard_config {
 	uv_loop_t *loop;
@@ -43,6 +54,8 @@ struct dashboard_config {
 	int (*prepare_deploy)(void *arg, struct dashboard_deploy *deploy, struct sw_error *err);
 	/** Sets the request's `risk_terms`, with the facts that its plan needs. Runs on such a thread too. */
 	int (*prepare_rollback)(void *arg, Pb__StackRollbackRequest *request, struct sw_error *err);
+	/** Fails with SW_ECONFLICT if the plan no longer has the confirmed key. Runs on such a thread too. */
+	int (*undo)(void *arg, struct dashboard_undo *undo, struct sw_error *err);
 	void *arg;
 };
 

@@ -9,6 +9,7 @@
 #include "cli/dashboard/access_control.h"
 #include "cli/dashboard/internal.h"
 #include "cli/dashboard/specs.h"
+#include "cli/dashboard/undo_call.h"
 #include "cli/dashboard/websocket.h"
 #include "proto/deploy/legacy.h"
 #include "proto/deploy/plan.h"
@@ -57,8 +58,8 @@ typedef json_t *load_fn(const struct dashboard_config *config, const json_t *req
 			struct sw_error *err);
 
 /*
- * A LoadStack or PrepareRollback call in progress. These are not forwarded to a manager: they make a
- * request for the page to send, on a separate thread.
+ * A LoadStack, PrepareRollback or Undo call in progress. These are not forwarded to a manager:
+ * swarmctl takes their steps itself, on a separate thread.
  */
 struct load_job {
 	load_fn *run;
@@ -194,6 +195,14 @@ static const struct rpc_method *find_method(const struct dashboard_config *confi
 	return NULL;
 }
 
+static int check_may_write(const struct browser_session *s, struct sw_error *err)
+{
+	if (!s->dashboard->config.allow_writes)
+		return sw_fail(err, SW_EDENIED,
+			       "this page is read-only: start \"swarmctl dashboard\" with --write");
+	return 0;
+}
+
 static int call_start(struct browser_session *s, json_int_t id, const char *method_name,
 		      const json_t *message, struct sw_error *err)
 {
@@ -209,9 +218,8 @@ static int call_start(struct browser_session *s, json_int_t id, const char *meth
 		return sw_fail(err, SW_EDENIED, "the dashboard does not allow this call to %s",
 			       method_name);
 	if (access_policy_for_call(method_name, request) == ALLOW_IN_WRITE_MODE &&
-	    !s->dashboard->config.allow_writes)
-		return sw_fail(err, SW_EDENIED,
-			       "this page is read-only: start \"swarmctl dashboard\" with --write");
+	    check_may_write(s, err) != 0)
+		return err->code;
 	if (s->n_calls == CALLS_MAX)
 		return sw_fail(err, SW_EFULL, "this page already has %d open calls", CALLS_MAX);
 	c = sw_new(struct browser_call);
@@ -265,7 +273,7 @@ static int load_job_start(struct browser_session *s, json_int_t id, load_fn *run
 
 	if (s->dashboard->n_load_jobs == LOAD_JOBS_MAX)
 		return sw_fail(err, SW_EFULL,
-			       "other stack files are still being loaded: try again");
+			       "other stack files or undos are still being worked on: try again");
 	s->dashboard->n_load_jobs++;
 	load = sw_new(struct load_job);
 	*load = (struct load_job){
@@ -327,6 +335,8 @@ static void session_on_text(void *arg, const char *text, size_t n)
 		rc = load_job_start(s, id, dashboard_load_stack, message, &err);
 	else if (sw_streq(method_name, "PrepareRollback"))
 		rc = load_job_start(s, id, dashboard_prepare_rollback, message, &err);
+	else if (sw_streq(method_name, "Undo")) /* even its plan may load a release from a backup */
+		rc = check_may_write(s, &err) ?: load_job_start(s, id, dashboard_undo, message, &err);
 	else
 		rc = call_start(s, id, method_name, message, &err);
 	if (rc != 0)

@@ -60,7 +60,7 @@ static void only_calls_on_the_allowlist_are_forwarded(void **state)
 	}
 	assert_string_equal(
 		always_allowed.data,
-		" Explain HttpList HttpLogs History Overview ServiceLogs DataList Usage");
+		" Explain HttpList HttpLogs History Overview ServiceLogs DataList StackHistory Usage");
 	assert_string_equal(allowed_with_write_access.data,
 			    " StackApply StackRollback ServiceUpdate NodeUpdate Exec");
 	assert_int_equal(access_policy_for_call("StackApply", &dry_run_request.base), ALLOW_ALWAYS);

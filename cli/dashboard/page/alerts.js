@@ -6,6 +6,7 @@ import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
 import { button, byId, copyableCommand, dataChanged, html, setChildren, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';
+import { undoEntry } from './undo.js';
 
 const ALERTS_SHOWN_BY_DEFAULT = 3;
 // The browser tab's icon in each state: [background color, SVG path]
@@ -41,6 +42,11 @@ const alertActions = box => [
 	box.problem.can_roll_back &&
 		button('Roll back…', () => box.problem.rollback_stack ? rollBackStack(box.problem.rollback_stack)
 			: rollBackService(box.problem.service_id, box.problem.name)),
+	box.problem.choices.map(({ label, command }) => {
+		const [, stack, number] = /^swarmctl stack undo (\S+) d(\d+)$/.exec(command) ?? [];
+
+		return stack && button(`Undo d${number}…`, () => undoEntry(stack, Number(number)), { title: label });
+	}),
 	box.problem.node_id && button(`Tasks on ${box.problem.name}`, () => selectSubject(box.problem)),
 	!subjectIdOf(box.problem) && box.problem.command && copyableCommand(box.problem.command),
 ];
@@ -67,7 +73,7 @@ function updateAlertBox(box, problem) {
 	if (dataChanged(box.details, problem.details))
 		setChildren(box.details,
 			problem.details.map((text, i) => html(i > 0 ? 'p.muted' : 'p', { title: text }, text)));
-	if (dataChanged(box.actions, [problem.command, problem.can_roll_back, !problem.task_id]))
+	if (dataChanged(box.actions, [problem.command, problem.can_roll_back, !problem.task_id, problem.choices]))
 		setChildren(box.actions, alertActions(box));
 }
 

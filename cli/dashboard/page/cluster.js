@@ -22,7 +22,7 @@ export const cluster = {
 const events = new EventTarget();
 let connection, overviewAbortController, overviewDeadlineMs = Infinity;
 
-/** Subscribes to changes. `topic` is 'overview', 'connection', 'selection', 'search' or 'usage'. */
+/** Subscribes to changes. `topic` is 'overview', 'connection', 'selection', 'search', 'usage' or 'data-history'. */
 export const subscribe = (topic, listener, signal) => events.addEventListener(topic, () => listener(), { signal });
 export const emit = topic => events.dispatchEvent(new Event(topic));
 

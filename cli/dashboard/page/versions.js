@@ -1,13 +1,15 @@
-// The "versions" pane. It lists the generations (deployed versions) of a service's stack. Each row shows what changed
-// in one generation and who deployed it. Earlier generations have a rollback button. For a service without a stack, the
-// pane shows the last change.
+// The "versions" pane. It lists the generations (deployed versions) of a service's stack, and the entries about its data.
+// Each row shows what changed and who did it. Earlier generations have a rollback button, and entries an undo button.
+// For a service without a stack, the pane shows the last change.
 import { rollBackService, rollBackStack } from './actions.js';
 import { call, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
 import { button, dataChanged, errorElement, html, setChildren } from './dom.js';
 import { renderChange } from './dialog.js';
 import { formatCount, formatDuration, stripPrefix } from './text.js';
+import { undoEntry } from './undo.js';
 
 const CHANGES_MAX = 8;
+const ENTRIES_REFRESH_MS = 5e3; // the overview does not tell of new entries
 
 async function describeGenerationChanges(generation, previous, signal) {
 	const { name: stackName, services } = generation.spec, lines = [];
@@ -31,21 +33,60 @@ async function describeGenerationChanges(generation, previous, signal) {
 	return lines;
 }
 
-async function generationRow(generation, previous, isCurrent, signal) {
+const whenCell = ({ created_ms: createdMs, actor }) =>
+	html('td', `${formatDuration(cluster.overview.time_ms - createdMs)} ago`, actor && `, by ${actor}`);
+
+const describeEntry = ({ summary, obstacle, undo_command: command }) => [
+	html('div.change', summary),
+	obstacle && html('div.muted', `It can't be undone${command ? ' now' : ''}: ${obstacle}.`),
+];
+
+const undoButton = ({ entry, obstacle }) => !obstacle &&
+	button('Undo…', () => undoEntry(entry.project, entry.number), { 'aria-label': `Undo d${entry.number}…` });
+
+const entryRow = item => html('tr',
+	html('th', { scope: 'row' }, html('b', `d${item.entry.number}`)),
+	whenCell(item.entry), html('td', describeEntry(item)), html('td', undoButton(item)));
+
+/** `item` is the entry that has made the generation, if there is one. */
+async function generationRow(generation, previous, isCurrent, item, signal) {
 	const lines = (await describeGenerationChanges(generation, previous, signal)).filter(Boolean);
 
 	return html('tr',
-		html('th', { scope: 'row' }, html('b', generation.generation)),
-		html('td', `${formatDuration(cluster.overview.time_ms - generation.created_ms)} ago`,
-			generation.actor && `, by ${generation.actor}`),
+		html('th', { scope: 'row' }, html('b', generation.generation, item && `, d${item.entry.number}`)),
+		whenCell(generation),
 		html('td', lines.slice(0, CHANGES_MAX),
 			lines.length > CHANGES_MAX && `and ${lines.length - CHANGES_MAX} more`,
+			item && describeEntry(item),
 			generation.failed && html('div.bad', 'Failed and was rolled back.')),
 		html('td', isCurrent ? 'current'
-			: button('Roll back…', () => rollBackStack(generation.spec.name, generation.generation))));
+			: button('Roll back…', () => rollBackStack(generation.spec.name, generation.generation)),
+		item && [' ', undoButton(item)]));
 }
 
-async function versionHistory(id, signal) {
+/** Returns the rows of the generations and of the other entries, newest first. Both lists must be in that order. */
+function historyRows(generations, items, signal) {
+	const madeBy = generation => items.find(item => item.entry.new_generation_id === generation.id);
+	const joined = generations.map(madeBy);
+
+	return Promise.all([
+		...items.filter(item => !joined.includes(item)).map(item => [item.entry.created_ms, entryRow(item)]),
+		...generations.map((generation, i) => [generation.created_ms,
+			generationRow(generation, generations[i + 1], i === 0, joined[i], signal)]),
+	].sort(([a], [b]) => b - a).map(([, row]) => row));
+}
+
+async function fetchEntries(stack, signal) {
+	try {
+		return (await call('StackHistory', { stack }, signal)).items;
+	} catch (error) {
+		if (error.code !== 'SW_EUNSUPP') // a manager before release 0.6 has no entries
+			throw error;
+		return [];
+	}
+}
+
+async function versionHistory(id, items, signal) {
 	const { stack_id, spec, prev_spec } = await getObject('KIND_SERVICE', id, signal), generations = [];
 
 	if (stack_id)
@@ -62,18 +103,32 @@ async function versionHistory(id, signal) {
 		];
 	generations.sort((a, b) => b.generation - a.generation);
 	return html('table.generations',
-		html('tr.muted', ['Generation', 'When', 'What changed', html('span.visually-hidden', 'Action')].map(title =>
-			html('th', { scope: 'col' }, title))),
-		await Promise.all(generations.map((generation, i) =>
-			generationRow(generation, generations[i + 1], i === 0, signal))));
+		html('tr.muted', [items.length > 0 ? 'Generation, data' : 'Generation', 'When', 'What changed',
+			html('span.visually-hidden', 'Action')].map(title => html('th', { scope: 'col' }, title))),
+		await historyRows(generations, items, signal));
 }
 
 export async function versionsPane(pane, { id }, signal) {
-	async function refresh() {
-		if (dataChanged(pane, [serviceRow(id)?.generation, serviceRow(id)?.version]))
-			setChildren(pane, await versionHistory(id, signal).catch(errorElement));
+	let isBusy = false, dueMs = 0, seenVersions;
+
+	async function draw(versions) {
+		const stack = serviceRow(id)?.heading.group, items = stack ? await fetchEntries(stack, signal) : [];
+
+		if (dataChanged(pane, [versions, items]))
+			setChildren(pane, await versionHistory(id, items, signal));
 	}
 
+	async function refresh() {
+		const versions = String([serviceRow(id)?.generation, serviceRow(id)?.version]);
+
+		if (isBusy || (versions === seenVersions && Date.now() < dueMs))
+			return;
+		[isBusy, seenVersions, dueMs] = [true, versions, Date.now() + ENTRIES_REFRESH_MS];
+		await draw(versions).catch(error => dataChanged(pane, error.message) && setChildren(pane, errorElement(error)));
+		isBusy = false;
+	}
+
+	subscribe('data-history', () => { dueMs = 0; }, signal);
 	subscribe('overview', refresh, signal);
 	refresh();
 }

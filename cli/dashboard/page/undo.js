@@ -1,0 +1,32 @@
+// The dialog that undoes an entry of a project's history. swarmctl makes the plan and words it, as for `stack undo`.
+import { call, canMakeChanges, emit } from './cluster.js';
+import { proposeChange } from './dialog.js';
+import { html, setChildren } from './dom.js';
+import { shellQuote } from './text.js';
+
+/** @type {(text: string) => HTMLElement} */
+const planElement = text => html('div.undo-plan', { role: 'group', 'aria-label': 'The plan', tabindex: 0 },
+	text.trimEnd().split('\n').map(line => html('div', line)));
+
+/** @type {(stack: string, number: number) => void} */
+export const undoEntry = (stack, number) => proposeChange({
+	title: `Undo d${number} of ${stack}`,
+	verb: 'Undo',
+	command: () => `swarmctl stack undo ${shellQuote(stack)} d${number}`,
+	async plan(signal) {
+		// Making the plan may already load a release from a backup target.
+		if (!canMakeChanges())
+			return { body: html('p', 'The command shows what it would return and set aside, and then asks.') };
+		const { text, key } = await call('Undo', { stack, number }, signal);
+		const status = html('p.muted', { role: 'status' }, 'Nothing has been changed yet.');
+
+		return {
+			body: [status, planElement(text)],
+			async apply(dialogSignal) {
+				setChildren(status, 'The undo is under way. It goes on if you close this, while swarmctl runs.');
+				await call('Undo', { stack, number, key }, dialogSignal);
+				emit('data-history');
+			},
+		};
+	},
+});
