@@ -34,8 +34,8 @@ static uint64_t find_last_number(const struct store *s, const char *project)
 	struct store_iter it = {0};
 	uint64_t last = 0;
 
-	for (const Pb__DataChange *e; (e = next_entry(s, &it)) != NULL;)
-		if (e->number > last && sw_streq(e->project, project))
+	for (const Pb__DataChange *e; (e = store_next_data_change(s, project, &it)) != NULL;)
+		if (e->number > last)
 			last = e->number;
 	return last;
 }
@@ -54,9 +54,11 @@ static void add_file_id(Pb__DataChange *e, const struct store_object *file)
 static void note_files(const struct store *s, const Pb__StackSpec *spec, Pb__DataChange *e)
 {
 	for (size_t i = 0; i < spec->n_secrets; i++)
-		add_file_id(e, store_find_by_name(s, PB__KIND__KIND_SECRET, spec->secrets[i]->name));
+		add_file_id(e,
+			    store_find_by_name(s, PB__KIND__KIND_SECRET, spec->secrets[i]->name));
 	for (size_t i = 0; i < spec->n_configs; i++)
-		add_file_id(e, store_find_by_name(s, PB__KIND__KIND_CONFIG, spec->configs[i]->name));
+		add_file_id(e,
+			    store_find_by_name(s, PB__KIND__KIND_CONFIG, spec->configs[i]->name));
 }
 
 /* The store still has what ran before the transaction. */
@@ -68,7 +70,8 @@ static void note_what_ran(const struct store *s, Pb__DataChange *e)
 
 	if (stack == NULL || stack->removing)
 		return;
-	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack->id, &it)) != NULL;) {
+	for (const Pb__StackGeneration *g;
+	     (g = store_next_generation(s, stack->id, &it)) != NULL;) {
 		if (g->generation != stack->generation)
 			continue;
 		e->generation_id = g->id;

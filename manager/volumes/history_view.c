@@ -3,7 +3,9 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/row.h"
+#include "manager/volumes/undo_release.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
@@ -12,7 +14,7 @@
 
 enum { NAMES_SHOWN_MAX = 3, SUMMARY_MAX_BYTES = 1 << 16 };
 
-/* ---- whether it can be undone ---- */
+/* ---- whether it can be undone, as far as the records show; the undo itself checks more ---- */
 
 static bool has_kept(const Pb__DataChange *e, const Pb__ReplacedData *piece)
 {
@@ -47,9 +49,9 @@ static bool is_still_kept(const struct store *s, const Pb__DataChange *e,
 	return false;
 }
 
-static bool had_files(const Pb__ReplacedData *piece)
+static bool has_record(const struct store *s, const char *name)
 {
-	return *piece->kept != 0 || !piece->was_empty;
+	return store_next_volume_copy(s, name, &(struct store_iter){0}) != NULL;
 }
 
 static char *find_lost_piece(const struct store *s, const Pb__DataChange *e)
@@ -58,11 +60,16 @@ static char *find_lost_piece(const struct store *s, const Pb__DataChange *e)
 		const Pb__ReplacedData *piece = e->pieces[i];
 		sw_autofree char *name = member_display_name(piece->name);
 		sw_autofree char *kept = member_display_name(piece->kept);
+		sw_autofree char *source = member_display_name(piece->source);
+		/* The release before a carry mounts the original again. */
+		bool needs_source = *piece->source != 0 && e->new_generation_id != 0;
 
-		if (had_files(piece) && store_node(s, piece->node_id) == NULL)
+		if (store_node(s, piece->node_id) == NULL)
 			return sw_asprintf("the node that had %s has left the cluster", name);
 		if (*piece->kept != 0 && !is_still_kept(s, e, piece))
 			return sw_asprintf("%s has been put back or deleted", kept);
+		if (needs_source && !has_record(s, piece->source))
+			return sw_asprintf("%s has been deleted or forgotten", source);
 	}
 	return NULL;
 }
@@ -79,37 +86,71 @@ static char *find_lost_target(const struct store *s, const Pb__DataChange *e)
 	return NULL;
 }
 
-static bool has_replaced_files(const Pb__DataChange *e)
+static bool has_anything_to_return(const struct store *s, const Pb__DataChange *e)
 {
-	for (size_t i = 0; i < e->n_pieces; i++)
-		if (had_files(e->pieces[i]))
+	for (size_t i = 0; i < e->n_pieces; i++) {
+		const Pb__ReplacedData *piece = e->pieces[i];
+		bool had_files = *piece->kept != 0 || !piece->was_empty;
+
+		if (had_files || has_record(s, piece->name))
 			return true;
+	}
 	return false;
 }
 
-/* Returns a reason that no waiting ends, or NULL. */
-static char *find_lasting_obstacle(const struct store *s, const Pb__DataChange *e)
+static const Pb__DataChange *find_undo_of(const struct store *s, const Pb__DataChange *e)
 {
-	bool has_changed_release = e->new_generation_id != 0 && e->generation_id != 0;
+	struct store_iter it = {0};
 
+	for (const Pb__DataChange *other;
+	     (other = store_next_data_change(s, e->project, &it)) != NULL;)
+		if (other->undoes == e->number)
+			return other;
+	return NULL;
+}
+
+static char *find_lost_data(const struct store *s, const Pb__DataChange *e)
+{
 	if (e->kind == PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER)
 		return sw_strdup("Swarm never writes to a host path");
-	if (e->lacks_pieces)
-		return sw_strdup("it replaced too many volumes and folders");
+	/* A backup can be restored again and again, unlike kept data. */
 	if (e->n_backups > 0)
 		return find_lost_target(s, e);
-	if (!has_replaced_files(e) && !has_changed_release)
+	if (e->lacks_pieces)
+		return sw_strdup("it replaced too many volumes and folders");
+	if (!has_anything_to_return(s, e))
 		return sw_strdup("it replaced nothing");
+	const Pb__DataChange *undo = find_undo_of(s, e);
+
+	if (undo != NULL)
+		return sw_asprintf("d%" PRIu64 " has undone it already", undo->number);
 	return find_lost_piece(s, e);
 }
 
-static char *find_absent_node(const struct store *s, const Pb__DataChange *e)
+static char *find_lost_release(const struct store_tx *tx, const Pb__DataChange *e)
 {
-	for (size_t i = 0; e->n_backups == 0 && i < e->n_pieces; i++) {
-		const Pb__Node *n = store_node(s, e->pieces[i]->node_id);
+	sw_automsg Pb__StackUndoReply *plan = msg_new(&pb__stack_undo_reply__descriptor);
+	struct sw_error why;
 
-		if (n != NULL && had_files(e->pieces[i]) && n->state != PB__NODE_STATE__NODE_READY)
-			return sw_asprintf("%s is down", row_node_name(s, n->id));
+	if (*e->project == 0 || undo_release_choose(tx, e, plan, &why) == 0)
+		return NULL;
+	return sw_strdup("the release of that time is gone");
+}
+
+/* Returns a phrase that reads well before "now", or NULL. */
+static char *find_passing_obstacle(const struct store_tx *tx, const Pb__DataChange *e)
+{
+	const struct store *s = store_tx_get_store(tx);
+
+	for (size_t i = 0; e->n_backups == 0 && i < e->n_pieces; i++) {
+		const Pb__ReplacedData *piece = e->pieces[i];
+		const Pb__VolumeCopy *c = copies_find(tx, piece->kept, piece->node_id);
+		sw_autofree char *kept = member_display_name(piece->kept);
+
+		if (!row_node_is_ready(s, piece->node_id))
+			return sw_asprintf("%s is down", row_node_name(s, piece->node_id));
+		if (c != NULL && copy_firmest_hold(tx, c) != HOLD_NONE)
+			return sw_asprintf("%s is in use", kept);
 	}
 	return NULL;
 }
@@ -196,7 +237,8 @@ static char *make_adopt_command(const struct store *s, const Pb__DataChange *e)
 Pb__HistoryItem *history_view_describe(const struct store *s, const Pb__DataChange *e)
 {
 	Pb__HistoryItem *item = msg_new(&pb__history_item__descriptor);
-	sw_autofree char *obstacle = find_lasting_obstacle(s, e);
+	struct store_tx *unchanged = store_tx_new(s, e->updated_ms);
+	sw_autofree char *obstacle = find_lost_data(s, e) ?: find_lost_release(unchanged, e);
 
 	item->entry = msg_clone(&e->base);
 	item->summary = summarize(e);
@@ -205,8 +247,9 @@ Pb__HistoryItem *history_view_describe(const struct store *s, const Pb__DataChan
 			*e->project != 0 ? make_undo_command(e) : make_adopt_command(s, e);
 
 		msg_set_str(&item->undo_command, command ?: "");
-		obstacle = find_absent_node(s, e);
+		obstacle = find_passing_obstacle(unchanged, e);
 	}
+	store_tx_free(unchanged);
 	msg_set_str(&item->obstacle, obstacle ?: "");
 	return item;
 }

@@ -350,6 +350,8 @@ static const char *const optional_calls[] = {
 	"node rm: DataList",
 	"node rm: List",
 	"run: ServiceRemove",
+	"stack promote: StackHistory", /* it only says how to go back */
+	"volume carry: StackHistory",
 	"stack rollback: ImageResolve", /* these three find facts, which may stay unknown */
 	"stack rollback: ProjectPut",
 	"stack rollback: Volumes",

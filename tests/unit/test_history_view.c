@@ -23,9 +23,11 @@ static void apply(struct store_tx *owned_tx)
 static uint64_t create(Pb__Kind kind, const ProtobufCMessageDescriptor *type, const char *text)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
-	const struct store_object *made = store_tx_create(tx, kind, msg_text_read(type, text));
-	uint64_t id = made->id;
+	struct store_object *made = msg_text_read(type, text);
+	uint64_t id = made->id ?: (uint64_t)w->now_ms;
 
+	made->id = id;
+	store_tx_create(tx, kind, made);
 	apply(tx);
 	return id;
 }
@@ -102,6 +104,27 @@ static void one_deleted_piece_ends_the_undo_even_if_its_name_recurs(void **state
 			    "restored db, files |  | files.kept-2 has been put back or deleted\n");
 }
 
+static void kept_data_returns_only_once(void **state)
+{
+	(void)state;
+	add_entry("project: shop number: 1 kind: CHANGE_RESTORE" PIECE("db", "db.kept-2"));
+	add_kept("db.kept-3");
+	add_entry("project: shop number: 2 kind: CHANGE_UNDO undoes: 1" PIECE("db", "db.kept-3"));
+	assert_string_equal(list("shop"), "undoes d1; returned db | " UNDO "d2 | \n"
+					  "restored db |  | d2 has undone it already\n");
+}
+
+static void a_deployed_project_needs_the_release_of_that_time(void **state)
+{
+	(void)state;
+	add_kept("db.kept-2");
+	add_entry("project: shop number: 1 kind: CHANGE_RESTORE generation_id: pruned release: "
+		  "ab" PIECE("db", "db.kept-2"));
+	assert_string_equal(list("shop"), "restored db | " UNDO "d1 | \n");
+	up("services { name: shop_web task { container { image: web } } }");
+	assert_string_equal(list("shop"), "restored db |  | the release of that time is gone\n");
+}
+
 static void no_undo_is_promised_that_the_records_rule_out(void **state)
 {
 	static const char *const cases[][2] = {
@@ -155,6 +178,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		CURRENT(a_project_gets_its_own_entries_newest_first),
 		CURRENT(one_deleted_piece_ends_the_undo_even_if_its_name_recurs),
+		CURRENT(kept_data_returns_only_once),
+		CURRENT(a_deployed_project_needs_the_release_of_that_time),
 		CURRENT(no_undo_is_promised_that_the_records_rule_out),
 		CURRENT(the_undo_of_a_promotion_waits_for_the_old_node),
 		CURRENT(data_outside_projects_is_adopted_instead),

@@ -686,7 +686,7 @@ static void a_service_that_fails_after_a_restore_is_offered_its_earlier_files(vo
 {
 	(void)state;
 	set_up("6");
-	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1;"
+	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { };"
 	      "VOLUME_COPY kept name: \"shop_a.kept-2\" node_id: n1");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	sw_automsg Pb__ReplacedData *piece = msg_text_read(
@@ -714,20 +714,20 @@ static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(
 {
 	(void)state;
 	set_up("6");
-	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1");
+	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { }");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__DataChange *e = history_need_entry(
 		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
 
 	msg_add(&e->backups, &e->n_backups,
-		msg_text_read(&pb__saved_point__descriptor, "target: vault"));
+		msg_text_read(&pb__saved_point__descriptor, "target: far_away"));
 	commit(w, tx);
 	store_tx_free(tx);
 	apply("TASK shop restarting: true restarts: 7");
 	sw_autofree char *without_target = first_choice();
 
 	assert_string_equal(without_target, "");
-	apply("BACKUP_TARGET vault spec { name: vault }");
+	apply("BACKUP_TARGET far spec { name: far_away }");
 	sw_autofree char *offer = first_choice();
 
 	assert_string_equal(offer, "swarmctl stack undo shop d1");

@@ -39,7 +39,7 @@ enum { HOUR_MS = 3600 * 1000 };
 #define OUTSIDE          "is outside project shop"
 
 static const char *const objects[] = {
-	"CLUSTER id: c name: prod format_version: 4 backup_origin: here webhooks { error: theirs } "
+	"CLUSTER id: c name: prod format_version: 6 backup_origin: here webhooks { error: theirs } "
 	"http { dns_hook: theirs }",
 	"OPERATOR id: ci name: ci projects: shop",
 	"OPERATOR id: o2 name: theirs projects: shop_x",
@@ -291,7 +291,7 @@ static void expect(struct rpc_channel *caller, const char *line, const char *par
 static void no_reply_has_another_projects_marker(void **state)
 {
 	static const char *const cases[][2] = {
-		{"ClusterGet", "format_version: 4"},
+		{"ClusterGet", "format_version: 6"},
 		{"List kind: KIND_CLUSTER", "prod"},
 		{"List kind: KIND_NODE", "program: \"ours\""},
 		{"List kind: KIND_NODE ref: n1", "127.0.0.1"},
