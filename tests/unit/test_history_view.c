@@ -5,7 +5,7 @@
 #include "tests/unit/data_fixture.h"
 
 #define UNDO              "swarmctl stack undo shop "
-#define PIECE(name, kept) " pieces { name: " name " node_id: n1 kept: \"" kept "\" } "
+#define PIECE(name, kept) " pieces { name: " name " node_id: 1 kept: \"" kept "\" } "
 
 static int set_up_current(void **state)
 {
@@ -39,7 +39,7 @@ static void add_entry(const char *text)
 
 static uint64_t add_kept(const char *name)
 {
-	sw_autofree char *text = sw_asprintf("name: \"%s\" node_id: n1", name);
+	sw_autofree char *text = sw_asprintf("name: \"%s\" node_id: 1", name);
 
 	return create(PB__KIND__KIND_VOLUME_COPY, &pb__volume_copy__descriptor, text);
 }
