@@ -12,6 +12,7 @@
 #include "cli/output/guard.h"
 #include "cli/output/output.h"
 #include "cli/output/question.h"
+#include "cli/output/way_back.h"
 #include "cli/suggest.h"
 #include "cli/synonyms.h"
 
@@ -136,6 +137,12 @@ static bool may_have_unknown_name(const struct cli *cli, int rc)
 	return rc == SW_ENOTFOUND || (rc == SW_EINVAL && command_is_of_compose(cli->command));
 }
 
+/* Ctrl-C says nothing against a deploy. */
+static bool has_failed(const struct cli *cli, int rc)
+{
+	return cli->exit_status != EXIT_INTERRUPTED && (rc != 0 || cli->exit_status != 0);
+}
+
 /* Returns the exit status. Under the name docker-compose, a name means only what it does to Compose. */
 static int resolve_and_run(struct cli *cli, bool resolves_names)
 {
@@ -158,6 +165,8 @@ static int resolve_and_run(struct cli *cli, bool resolves_names)
 		cli_print_error(cli, &err);
 	if (resolves_names && may_have_unknown_name(cli, rc))
 		names_suggest(cli);
+	if (has_failed(cli, rc))
+		way_back_print_choices(&cli->waiting);
 	/* A higher status is a refusal that was asked for, Ctrl-C's, or a program's that could not be run. */
 	if (rc != 0 && dialect()->has_one_error_status && cli->exit_status <= EXIT_ROLLED_BACK)
 		return EXIT_FAILED;

@@ -304,6 +304,18 @@ static void judge_name(struct judge *j, const struct candidate *c, size_t n)
 	}
 }
 
+static bool is_pinned(const struct judge *j, const Pb__BackupSnapshot *s)
+{
+	for (size_t i = 0; i < j->terms->n_retentions; i++) {
+		const Pb__Retention *r = j->terms->retentions[i];
+
+		for (size_t k = 0; k < r->n_pinned; k++)
+			if (*r->pinned[k] != 0 && sw_skip_prefix(s->id, r->pinned[k]) != NULL)
+				return true;
+	}
+	return false;
+}
+
 static void judge_history(struct judge *j)
 {
 	for (size_t i = 0; i < j->history->n_entries; i++) {
@@ -314,6 +326,7 @@ static void judge_history(struct judge *j)
 			add_candidates(j, i);
 		else
 			j->stays[i] = true;
+		j->stays[i] |= is_pinned(j, s);
 	}
 	if (j->n_candidates > 1)
 		qsort(j->candidates, j->n_candidates, sizeof *j->candidates, compare_candidates);

@@ -21,7 +21,7 @@ struct retention_terms {
 /**
  * Returns the IDs of the snapshots that may go, oldest first, as a string vector. The history is
  * sorted, and has all snapshots of the volumes that the terms name. The last snapshot of each series
- * stays, and so do its last one without a failed command, and every one that was made by hand.
+ * stays, and so do its last one without a failed command, and every one that is pinned or was made by hand.
  */
 char **backup_list_expired(const struct backup_history *h, const struct retention_terms *terms);
 

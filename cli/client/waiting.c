@@ -9,6 +9,7 @@
 
 void waiting_fini(struct waiting *w)
 {
+	msg_cleanup(&w->data_change);
 	sw_strv_free(w->deployed_services);
 	msg_cleanup(&w->routes_before);
 	msg_cleanup(&w->problems_before);

@@ -16,9 +16,11 @@ struct waiting {
 	/* What the command knows about its own change: */
 	Pb__HttpListReply *routes_before;  /* NULL if it can be blamed for no route */
 	Pb__ExplainReply *problems_before; /* NULL if they are not known */
-	bool knows_changed_services;       /* they are those that the reporter lists */
-	bool has_replaced_data;            /* so a rollback would not take the change back */
-	bool is_outside_releases;          /* it has made no generation of a stack */
+	Pb__DataChange *data_change;       /* the entry that its deploy has made, or NULL */
+	bool is_scoped; /* with that: the user is limited to projects, and so can't undo it */
+	bool knows_changed_services; /* they are those that the reporter lists */
+	bool has_replaced_data;      /* so a rollback would not take the change back */
+	bool is_outside_releases;    /* it has made no generation of a stack */
 	bool keeps_specs; /* it only moves or restarts tasks, so an earlier update is not its own */
 	bool moves_tasks; /* it has had tasks marked as `moving` */
 	bool removes_tasks; /* along with their records */

@@ -8,6 +8,7 @@
 #include "cli/deploy/wait_disks.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/output/plan.h"
+#include "cli/output/way_back.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
 
@@ -252,6 +253,17 @@ static void offer_facts(const struct deploy *d, struct waiting *waiting)
 	waiting->facts_expire_ms = d->read_ms + FACTS_FRESH_MS;
 }
 
+/* The way back is printed when the command ends, since any of its later steps may fail. */
+static void note_entry(struct deploy *d, struct waiting *waiting)
+{
+	if (d->reply->data_change == NULL)
+		return;
+	way_back_print_entry(d->out, d->reply->data_change);
+	msg_cleanup(&waiting->data_change);
+	waiting->data_change = msg_clone_of(Pb__DataChange, d->reply->data_change);
+	waiting->is_scoped = d->facts.project != NULL && d->facts.project->is_scoped;
+}
+
 static void warn_about_unbuilt_images(const struct deploy *d)
 {
 	for (char **doubt = d->builds.doubts; doubt != NULL && *doubt != NULL; doubt++)
@@ -273,6 +285,7 @@ int deploy_command_apply(struct deploy_command *c, struct sw_error *err)
 
 	if (is_worth_reporting(d))
 		plan_print_outcome(d->out, d->reply, "the file");
+	note_entry(d, waiting);
 	note_change(c);
 	offer_facts(d, waiting);
 	waiting->deployed_services = take_ptr(&d->selected_services);

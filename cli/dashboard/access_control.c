@@ -77,6 +77,8 @@ static const struct {
 	{"Watch", ALLOW_NEVER, is_allowed_watch_request},
 	{"StackApply", ALLOW_IN_WRITE_MODE, is_dry_run_apply},
 	{"StackRollback", ALLOW_IN_WRITE_MODE, is_dry_run_rollback},
+	{"StackBackup", ALLOW_IN_WRITE_MODE},
+	{"VolumeStatus", ALLOW_IN_WRITE_MODE}, /* follows that backup */
 	{"ServiceUpdate", ALLOW_IN_WRITE_MODE},
 	{"NodeUpdate", ALLOW_IN_WRITE_MODE},
 	{"Exec", ALLOW_IN_WRITE_MODE},

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/features.h"
+#include "manager/volumes/history_view.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/saved_points.h"
 #include "proto/deploy/plan.h"
@@ -214,6 +215,42 @@ void deploy_backup_report_entry(struct deployment *d)
 }
 
 /* ---- other changes ---- */
+
+/* The first such entry has the data as that generation left it, or as a later one did. */
+static const Pb__DataChange *find_first_entry_since(const struct store *s,
+						    const Pb__StackGeneration *target)
+{
+	const Pb__DataChange *first = NULL;
+	struct store_iter it = {0};
+
+	for (const Pb__DataChange *e;
+	     (e = store_next_data_change(s, target->spec->name, &it)) != NULL;) {
+		bool is_later =
+			e->created_ms > target->created_ms && e->generation >= target->generation;
+		bool is_given_up = is_later && e->n_backups > 0;
+
+		if (is_given_up && (first == NULL || e->number < first->number))
+			first = e;
+	}
+	return first;
+}
+
+void deploy_backup_note_rollback(struct deployment *d)
+{
+	const struct rights *caller = d->control->writer;
+	const Pb__DataChange *e = find_first_entry_since(d->store, d->target);
+	sw_autofree char *command = e != NULL ? history_view_advise_undo(d->store, e) : NULL;
+
+	if (command == NULL)
+		return;
+	msg_add(&d->reply->notes, &d->reply->n_notes,
+		sw_asprintf(
+			"The data stays as it is. To also return it to the backup before d%llu, "
+			"and set the later writes aside, %s: %s",
+			(unsigned long long)e->number,
+			caller != NULL && caller->is_scoped ? "a full operator can run" : "run",
+			command));
+}
 
 void deploy_backup_warn(const struct store_tx *tx, char ***warnings, size_t *n_warnings)
 {

@@ -16,5 +16,7 @@ void deploy_backup_report_entry(struct deployment *d);
  * none. Returns whether that has changed it.
  */
 bool deploy_backup_keep_key(const struct store *s, Pb__StackSpec *spec);
+/** For a rollback that leaves the data as it is: names the entry that could return that too. */
+void deploy_backup_note_rollback(struct deployment *d);
 /** For a change outside a deploy: warns if the transaction gives such a project another task spec. */
 void deploy_backup_warn(const struct store_tx *tx, char ***warnings, size_t *n_warnings);

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/deploy_backup.h"
 #include "manager/control/redeploy.h"
 #include "manager/control/releases.h"
 #include "manager/control/secret_variables.h"
@@ -171,6 +172,7 @@ static int build_update_tx(struct control *c, struct store_tx *tx, Pb__Kind kind
 		}
 		id_reply->id = id;
 		secret_variables_add_warnings(c, tx, &id_reply->warnings, &id_reply->n_warnings);
+		deploy_backup_warn(tx, &id_reply->warnings, &id_reply->n_warnings);
 	}
 	explicit_bzero(new_spec->data.data, new_spec->data.len);
 	msg_free(&new_spec->base);

@@ -353,6 +353,7 @@ static bool is_worth_saving(const struct store_change *change)
 	case PB__KIND__KIND_JOIN_TOKEN:
 		return true;
 	case PB__KIND__KIND_NODE:
+	case PB__KIND__KIND_DATA_CHANGE: /* a `compose run` changes nothing else */
 		return !is_edit;
 	case PB__KIND__KIND_CLUSTER:
 		return !is_edit || has_cluster_changed(old, new);

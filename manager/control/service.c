@@ -11,6 +11,7 @@
 #include "manager/certs/requests.h"
 #include "manager/control/adopted_ports.h"
 #include "manager/control/database_ports.h"
+#include "manager/control/deploy_backup.h"
 #include "manager/control/image_tags.h"
 #include "manager/control/secret_variables.h"
 #include "manager/control/take_over.h"
@@ -576,6 +577,7 @@ static void warn_about_service(const struct control *c, struct store_tx *tx, Pb_
 		      &reply->n_warnings);
 	http_add_warnings(tx, &reply->id, 1, &reply->warnings, &reply->n_warnings);
 	secret_variables_add_warnings(c, tx, &reply->warnings, &reply->n_warnings);
+	deploy_backup_warn(tx, &reply->warnings, &reply->n_warnings);
 }
 
 int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

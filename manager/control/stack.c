@@ -205,6 +205,8 @@ static void complete_changes(struct deployment *d)
 	warn_about_services(d);
 	if (d->is_rollback)
 		ctl_list_sent_mounts(d->spec, reply);
+	if (d->is_rollback && d->request->operation_id == 0)
+		deploy_backup_note_rollback(d);
 	if (d->old != NULL && changes_volume_policies(d->tx, d->spec, d->old))
 		reply->changed = true;
 	reply->generation = d->old != NULL ? d->old->generation : 1;

@@ -82,19 +82,22 @@ char *protection_phrase(const char *name)
 }
 
 /* `backup` may be NULL. */
-static void add_use(struct outside *o, const Pb__Service *s, const Pb__Mount *m,
+static void add_use(const struct survey *survey, const Pb__Service *s, const Pb__Mount *m,
 		    const Pb__VolumePolicy *policy, const Pb__BackupPolicy *backup)
 {
 	sw_autofree char *name = *m->source != 0
 					 ? member_display_name(m->source)
 					 : sw_asprintf("%s of %s", m->target, s->spec->name);
-	struct outside_use *use = outside_add(o, "", false, DATA_PHRASE "%s", name);
+	struct outside_use *use = outside_add(survey->outside, "", false, DATA_PHRASE "%s", name);
+	const Pb__BackupPolicy *of_project = survey->defaults->backup;
 
 	use->needs_no_gift = use->is_limited = true;
 	if (backup != NULL) {
 		limits_add(use, "backups to %s", backup->target);
 		protection_add_schedule(use, backup);
 	}
+	if (backup != NULL && of_project != NULL && of_project->before_deploy)
+		limits_add(use, "a backup before each deploy");
 	if (policy->sync_size != 0)
 		limits_add(use, "a synchronous standby");
 	if (policy->sync_size != 0 || policy->standby_every_ms != 0)
@@ -168,9 +171,9 @@ static void add_data_of_service(const struct survey *survey, const Pb__Service *
 			continue;
 		const Pb__VolumePolicy policy = find_effective_policy(survey, m);
 
-		add_use(survey->outside, s, m, &policy, policy.backup);
+		add_use(survey, s, m, &policy, policy.backup);
 		for (size_t k = 0; policy.backup != NULL && k < n_shared; k++)
-			add_use(survey->outside, s, m, &policy, shared[k]);
+			add_use(survey, s, m, &policy, shared[k]);
 	}
 }
 

@@ -38,6 +38,32 @@ static Pb__Retention *find_retention(const struct store_tx *tx, const Pb__Volume
 	return r;
 }
 
+static bool is_among_last_entries(const struct store *s, const Pb__DataChange *e)
+{
+	return history_find(s, e->project, e->number + HISTORY_PINNING_ENTRIES) == NULL;
+}
+
+static const Pb__DataChange *next_entry(const struct store *s, const char *project,
+					struct store_iter *it)
+{
+	if (*project != 0)
+		return store_next_data_change(s, project, it);
+	return (const Pb__DataChange *)store_next(s, PB__KIND__KIND_DATA_CHANGE, it);
+}
+
+/* Returns the target's snapshots that an undo may need, or NULL. `project` is "" for all of them. */
+static Pb__Retention *find_pinned(const struct store *s, const char *project, const char *target)
+{
+	sw_automsg Pb__Retention *r = msg_new(&pb__retention__descriptor);
+	struct store_iter it = {0};
+
+	for (const Pb__DataChange *e; (e = next_entry(s, project, &it)) != NULL;)
+		for (size_t i = 0; i < e->n_backups && is_among_last_entries(s, e); i++)
+			if (sw_streq(e->backups[i]->target, target))
+				msg_add_str(&r->pinned, &r->n_pinned, e->backups[i]->snapshot);
+	return r->n_pinned > 0 ? take_ptr(&r) : NULL;
+}
+
 void retentions_add_for_prune(const struct store_tx *tx, Pb__ResticRequest *request)
 {
 	struct store_iter it = {0};
@@ -50,6 +76,10 @@ void retentions_add_for_prune(const struct store_tx *tx, Pb__ResticRequest *requ
 		if (r != NULL)
 			msg_add(&request->retentions, &request->n_retentions, r);
 	}
+	Pb__Retention *pinned = find_pinned(store_tx_get_store(tx), "", request->target->name);
+
+	if (pinned != NULL)
+		msg_add(&request->retentions, &request->n_retentions, pinned);
 }
 
 void retentions_add_for_run(const struct store_tx *tx, const Pb__VolumeGroup *g, Pb__GroupBackup *b)
@@ -72,4 +102,8 @@ void retentions_add_for_run(const struct store_tx *tx, const Pb__VolumeGroup *g,
 		if (r != NULL)
 			msg_add(&b->retentions, &b->n_retentions, r);
 	}
+	Pb__Retention *pinned = find_pinned(store_tx_get_store(tx), project, b->target);
+
+	if (pinned != NULL)
+		msg_add(&b->retentions, &b->n_retentions, pinned);
 }

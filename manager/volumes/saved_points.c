@@ -45,12 +45,17 @@ static int check_outcome(const struct saved_points *p, const char *shown,
 			 const Pb__BackupResult *result, struct sw_error *err)
 {
 	bool is_apart = result->joint != NULL && result->joint->point->is_apart;
+	const Pb__BackupTarget *target =
+		store_tx_find_by_name(p->tx, PB__KIND__KIND_BACKUP_TARGET, result->target);
 
 	if (*result->error != 0)
 		return sw_fail(err, SW_EPRECOND, "%s was not backed up to %s: %s", shown,
 			       result->target, result->error);
 	if (*result->snapshot == 0)
 		return sw_fail(err, SW_EPRECOND, "restic has not named the snapshot of %s", shown);
+	if (target != NULL && *target->damage != 0)
+		return sw_fail(err, SW_EPRECOND, "%s is damaged (swarmctl status): %s",
+			       result->target, target->damage);
 	if (result->n_failed_commands > 0)
 		return sw_fail(err, SW_EPRECOND, "the backup of %s is incomplete: %s", shown,
 			       result->failed_commands[0]->error);

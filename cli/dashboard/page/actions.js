@@ -44,13 +44,34 @@ function renderRisk({ text, advice, data, can_carry: canCarry }) {
 		[html('b', `${capitalize(text)}.`), remedy && html('div', `${capitalize(remedy)}.`)]);
 }
 
+const BACKUP_POLL_MS = 250;
+
+/** Takes the backup that the managers want before a deploy, and returns its runs. They judge the outcome. */
+async function backUpFirst(stack, target, signal) {
+	const { runs } = await call('StackBackup', { stack, target, is_before_deploy: true }, signal);
+
+	for (const { group_id, operation_id: run } of runs)
+		for (;;) {
+			const backup = (await call('VolumeStatus', { group_id }, signal)).group?.backup;
+
+			if (backup?.run !== run || !backup.is_running)
+				break;
+			await new Promise(resolve => setTimeout(resolve, BACKUP_POLL_MS));
+		}
+	return runs;
+}
+
 /** Accepts the risks that the user has seen. The managers hold the change if it has others by now. */
 async function applyStack(method, request, { stack_digest: digest, risk_report: report }, signal) {
 	const accepted = report?.risks.map(risk => risk.key) ?? [];
 	// The server has already tried to answer the plan's wishes, so the managers' guess must do.
 	const holds = !report || report.wanted_images.length + report.wanted_data.length === 0;
-	const reply = await call(method,
-		{ ...request, expected_digest: digest, risk_terms: { ...request.risk_terms, holds, accepted } }, signal);
+	const send = terms => call(method,
+		{ ...request, expected_digest: digest, risk_terms: { ...request.risk_terms, holds, accepted, ...terms } }, signal);
+	let reply = await send();
+
+	if (reply.risk_report?.wants_backup)
+		reply = await send({ backup_runs: await backUpFirst(request.spec.name, reply.risk_report.backup_target, signal) });
 	const obstacle = reply.risk_report?.is_held && reply.risk_report.obstacles[0];
 
 	if (obstacle)
