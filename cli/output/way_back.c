@@ -29,8 +29,8 @@ void way_back_print_choices(const struct waiting *waiting)
 			"A rollback returns only the release, and keeps the data as it is now. An "
 			"undo "
 			"also returns the data to the backup, and sets the later writes aside.\n"
-			"To roll back, run: swarmctl stack rollback %s %" PRIu64 "\n",
-			e->project, e->generation);
+			"To roll back, run: swarmctl stack rollback %s\n",
+			e->project);
 	else
 		fprintf(f,
 			"An undo returns the data to the backup from before this %s, and sets the "

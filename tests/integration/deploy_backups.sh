@@ -27,8 +27,9 @@ services:
 volumes: {rows: {}, rows2: {}, files: {}}
 YML
 }
-ci() { SWARM_CONTEXT=$work_dir/ci.ctx laptop "$@"; }
-old() { SWARM_CONTEXT=$work_dir/ci.ctx nsenter --net="/run/netns/swl-$LAB" "$old_bin/swarmctl" "$@"; }
+with_key() { SWARM_CONTEXT=$work_dir/ci.ctx timeout 300 nsenter --net="/run/netns/swl-$LAB" "$@"; }
+ci() { with_key "$(<"$run_dir/bin")/swarmctl" "$@"; }
+old() { with_key "$old_bin/swarmctl" "$@"; }
 said() { output_matches "$1" cat "$work_dir/said"; } # PATTERN
 hear() { "$@" >"$work_dir/said" 2>&1 || { local status=$?; cat "$work_dir/said"; return $status; }; }
 count_extras() { laptop stack backups shop --format '{{.Kind}}' | grep -c extra; }
@@ -52,12 +53,12 @@ snapshot=$(grep -oP 'with the backup \K\w+' "$work_dir/said")
 check "the snapshot is extra, and of the release before" output_matches "^$snapshot extra 1 all data, of one instant" \
 	laptop stack backups shop --format '{{.ID}} {{.Kind}} {{.Generation}} {{.Holds}}'
 check "an unchanged deploy takes none" output_lacks "Backing up" ci up -d
-check "nor does scaling" output_lacks "Backing up" ci compose scale migrate=1 web=0
+check "nor does scaling" output_lacks "Backing up" ci compose scale web=0
 check "nor scaling back" output_lacks "Backing up" ci up -d
-MIGRATION=false RELEASE=3 check "a migration fails" hear exits_with 1,5,6 ci up -d
-check "the key is told of the rollback" said "To roll back, run: swarmctl stack rollback shop 4$"
+MIGRATION=false RELEASE=3 check "a migration fails" hear exits_with 6 ci up -d
+check "the key is told of the rollback" said "To roll back, run: swarmctl stack rollback shop$"
 check "and of the undo" said "To undo, a full operator can run: swarmctl stack undo shop d2$"
-check "the rollback names that entry too" output_matches "a full operator can run: swarmctl stack undo shop d2" ci stack rollback shop 4
+check "the rollback names that entry too" output_matches "a full operator can run: swarmctl stack undo shop d2" ci stack rollback shop
 check "keep has removed neither backup" output_is 2 count_extras
 write_project ""
 check "the key can't end the protection" output_matches "a backup before each deploy" not ci up -d
@@ -67,6 +68,7 @@ RELEASE=4 check "it is refused" output_matches "this client can't take that back
 check "it can't drop the key either" output_matches 'shop keeps "before: deploy"' old up -d
 RELEASE=4 check "so it is still refused" output_matches "this client can't take that backup" not old up -d
 write_project ", before: deploy"
+RELEASE=4 check "a file with the key is refused too" output_matches "before" not old up -d
 check "nothing was deployed" release_is 2
 
 echo "== a target that is away"
