@@ -45,6 +45,25 @@ async function confirmDialog(page, verb) {
 	await page.locator('dialog').waitFor({ state: 'hidden' });
 }
 
+/** Needs the backup target "vault". */
+async function testBackupBeforeDeploy(page) {
+	const file = release => JSON.stringify({
+		name: 'wiki',
+		'x-swarm-backup': { to: 'vault', cron: '@yearly', before: 'deploy' },
+		services: { db: { image: 'busybox', init: true, command: `sleep ${release}d`, volumes: ['data:/data'] } },
+		volumes: { data: {} },
+	});
+
+	fs.writeFileSync(`${workDir}/wiki.yml`, file(1));
+	ctl('up', '-d', '-f', `${workDir}/wiki.yml`);
+	await page.dropFiles({ 'wiki.yml': file(2) });
+	await page.waitForVisible('dialog', 'would be backed up to vault first');
+	await confirmDialog(page, 'Deploy');
+	assert.equal(ctl('stack', 'backups', 'wiki', '--format', '{{.Kind}} {{.Generation}}').trim(), 'extra 1');
+	assert.match(ctl('stack', 'history', '--all', 'wiki'), /d1.*backed up first/);
+	ctl('down', '-v', '-f', `${workDir}/wiki.yml`);
+}
+
 /** Deploys a project from a git repository, beside the others, and reads its heading. */
 async function testProjectHeading(page) {
 	const dir = `${workDir}/blog`, heading = '[data-project=blog]';
@@ -94,6 +113,7 @@ async function testProjectHeading(page) {
 		assert.equal(await page.countElements('[data-project=shop] :is(a, .data)'), 0);
 		await screenshotAndCheckAccessibility(page, 'projects');
 		ctl('down', '-v', '-f', `${dir}/compose.yml`);
+		await testBackupBeforeDeploy(page);
 		ctl('volume', 'rm', 'blog:./uploads');
 		ctl('backup-target', 'rm', 'vault');
 		await page.locator(heading).waitFor({ state: 'detached' });

@@ -6,6 +6,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
 #include "manager/volumes/members.h"
+#include "manager/volumes/requests.h"
 #include "manager/volumes/retentions.h"
 #include "manager/volumes/saved_points.h"
 #include "proto/backup_retention.h"
@@ -15,20 +16,24 @@
 #include "tests/unit/control_fixture.h"
 
 #define VOLUME(name) "mounts { type: MOUNT_VOLUME source: \"" name "\" target: \"/" name "\" } "
-#define SERVICE(name, replicas, container) \
-	"services { name: \"" name "\" replicas: " #replicas " task { container { " container "} } } "
+#define SERVICE(name, replicas, container)                                                    \
+	"services { name: \"" name "\" replicas: " #replicas " task { container { " container \
+	"} } } "
 #define DB          SERVICE("shop_db", 1, "image: \"db\" " VOLUME("rows"))
 #define FILES       SERVICE("shop_files", 1, "image: \"files\" " VOLUME("files"))
 #define WEB(number) SERVICE("shop_web", 1, "image: \"web:" #number "\"")
 #define SHOP(web)   DB FILES WEB(web)
-#define POLICY(target, rest) \
-	"volume_policies { is_default: true backup { target: \"" target "\" cron: \"@yearly\" " rest " } } "
+#define POLICY(target, rest)                                            \
+	"volume_policies { is_default: true backup { target: \"" target \
+	"\" cron: \"@yearly\" " rest " } } "
 #define KEY POLICY("far", "before_deploy: true")
-#define OWN_BACKUP(rest) \
-	"volume_policies { source: \"files\" backup { target: \"near\" cron: \"@yearly\" " rest " } } "
+#define OWN_BACKUP(rest)                                                                        \
+	"volume_policies { source: \"files\" backup { target: \"near\" cron: \"@yearly\" " rest \
+	" } } "
 #define NEW_CLIENT "takes_backups: true "
-#define RUN(image) \
-	NEW_CLIENT "one_off { name: \"shop_web\" replicas: 1 task { container { image: \"" image "\" } } }"
+#define RUN(image)                                                                               \
+	NEW_CLIENT "one_off { name: \"shop_web\" replicas: 1 task { container { image: \"" image \
+		   "\" } } }"
 
 static struct world *w;
 static Pb__StackApplyReply *reply;
@@ -40,7 +45,8 @@ static void set_format(uint32_t format)
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = format;
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->format_version = format;
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->format_version =
+		format;
 	commit(w, tx);
 	store_tx_free(tx);
 }
@@ -62,10 +68,12 @@ static int set_up(void **state)
 	w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
-	store_tx_create(tx, PB__KIND__KIND_NODE,
-			msg_text_read(&pb__node__descriptor,
-				      "id: 1 state: NODE_READY role: MANAGER raft_id: 1 spec { role: MANAGER } "
-				      "description { hostname: \"n1\" }"));
+	store_tx_create(
+		tx, PB__KIND__KIND_NODE,
+		msg_text_read(
+			&pb__node__descriptor,
+			"id: 1 state: NODE_READY role: MANAGER raft_id: 1 spec { role: MANAGER } "
+			"description { hostname: \"n1\" }"));
 	commit(w, tx);
 	store_tx_free(tx);
 	set_format(FEATURE_UNDO);
@@ -82,6 +90,8 @@ static int tear_down(void **state)
 	world_free(w);
 	msg_cleanup(&reply);
 	msg_cleanup(&backup);
+	reply = NULL;
+	backup = NULL;
 	return 0;
 }
 
@@ -95,8 +105,10 @@ static int call(build_tx_fn build, const void *request)
 /* `terms` is NULL for a client that has none. */
 static int send_deploy(build_tx_fn build, const char *options, const char *spec, const char *terms)
 {
-	sw_autofree char *text = sw_asprintf("prune: true %s spec { name: \"shop\" %s }", options, spec);
-	sw_automsg Pb__StackApplyRequest *r = msg_text_read(&pb__stack_apply_request__descriptor, text);
+	sw_autofree char *text =
+		sw_asprintf("prune: true %s spec { name: \"shop\" %s }", options, spec);
+	sw_automsg Pb__StackApplyRequest *r =
+		msg_text_read(&pb__stack_apply_request__descriptor, text);
 
 	if (terms != NULL)
 		r->risk_terms = msg_text_read(&pb__risk_terms__descriptor, terms);
@@ -128,10 +140,13 @@ static void start(const char *spec)
 	run_until_idle(w);
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
-	for (const struct store_object *o; (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+	for (const struct store_object *o;
+	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, o->id);
 
-		copies_record_status(tx, t, &(Pb__TaskStatus){.state = PB__TASK_STATE__TASK_RUNNING, .data = &data});
+		copies_record_status(
+			tx, t,
+			&(Pb__TaskStatus){.state = PB__TASK_STATE__TASK_RUNNING, .data = &data});
 		t->state = PB__TASK_STATE__TASK_RUNNING;
 	}
 	commit(w, tx);
@@ -223,7 +238,10 @@ static void a_deploy_waits_for_its_backup_and_gets_an_entry(void **state)
 	assert_string_equal(reply->risk_report->backup_target, "far");
 	assert_int_equal(stack()->generation, 1);
 	begin_backup("far");
-	const Pb__GroupBackup *run = ((const Pb__VolumeGroup *)store_get(w->store, PB__KIND__KIND_VOLUME_GROUP, backup->runs[0]->group_id))->backup;
+	const Pb__GroupBackup *run =
+		((const Pb__VolumeGroup *)store_get(w->store, PB__KIND__KIND_VOLUME_GROUP,
+						    backup->runs[0]->group_id))
+			->backup;
 
 	assert_true(run->is_extra && !run->is_scheduled);
 	assert_true(is_held(SHOP(2) KEY));
@@ -288,8 +306,10 @@ static void a_project_that_is_down_is_backed_up_too(void **state)
 	run_until_idle(w);
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
-	for (const struct store_object *o; (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, o->id))->state = PB__TASK_STATE__TASK_SHUTDOWN;
+	for (const struct store_object *o;
+	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, o->id))->state =
+			PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(w, tx);
 	store_tx_free(tx);
 	run_until_idle(w);
@@ -304,11 +324,14 @@ static void a_plan_names_the_backup_and_risks_come_first(void **state)
 {
 	(void)state;
 	start(SHOP(1) KEY);
-	assert_int_equal(send_deploy(ctl_tx_for_stack_apply, "dry_run: true", SHOP(2) KEY, NEW_CLIENT), 0);
+	assert_int_equal(
+		send_deploy(ctl_tx_for_stack_apply, "dry_run: true", SHOP(2) KEY, NEW_CLIENT), 0);
 	assert_true(reply->risk_report->wants_backup && !reply->risk_report->is_held);
 	assert_mentions(reply->notes, reply->n_notes, "would be backed up to far first");
 	assert_int_equal(send_deploy(ctl_tx_for_stack_apply, "",
-			      SERVICE("shop_db", 1, "image: \"db\"") FILES WEB(1) KEY, NEW_CLIENT "holds: true"), 0);
+				     SERVICE("shop_db", 1, "image: \"db\"") FILES WEB(1) KEY,
+				     NEW_CLIENT "holds: true"),
+			 0);
 	assert_true(reply->risk_report->is_held && !reply->risk_report->wants_backup);
 }
 
@@ -351,7 +374,8 @@ static void a_faulty_backup_stops_the_deploy(void **state)
 	(void)state;
 	start(SHOP(1) KEY);
 	back_up("error: \"no room\"");
-	assert_refused(SHOP(2) KEY, NEW_CLIENT, SW_EPRECOND, "was not backed up to far: no room. To deploy without one, add --no-backup");
+	assert_refused(SHOP(2) KEY, NEW_CLIENT, SW_EPRECOND,
+		       "was not backed up to far: no room. To deploy without one, add --no-backup");
 	back_up("failed_commands { error: \"no dump\" }");
 	assert_refused(SHOP(2) KEY, NEW_CLIENT, SW_EPRECOND, "is incomplete: no dump");
 	back_up("joint { point { is_apart: true } }");
@@ -383,9 +407,11 @@ static void an_old_client_is_refused_and_drops_nothing(void **state)
 {
 	(void)state;
 	start(SHOP(1) KEY);
-	assert_refused(SHOP(2) POLICY("far", ""), "holds: true", SW_EPRECOND, "swarmctl 0.6 or later");
+	assert_refused(SHOP(2) POLICY("far", ""), "holds: true", SW_EPRECOND,
+		       "swarmctl 0.6 or later");
 	assert_refused(SHOP(2), NULL, SW_EPRECOND, "swarmctl 0.6 or later");
-	assert_int_equal(send_deploy(ctl_tx_for_stack_apply, "dry_run: true", SHOP(2), "holds: true"), 0);
+	assert_int_equal(
+		send_deploy(ctl_tx_for_stack_apply, "dry_run: true", SHOP(2), "holds: true"), 0);
 	assert_mentions(reply->warnings, reply->n_warnings, "the deploy would be refused");
 	assert_false(is_held_with(SHOP(1), "holds: true"));
 	assert_mentions(reply->warnings, reply->n_warnings, "shop keeps \"before: deploy\"");
@@ -408,14 +434,16 @@ static void going_back_keeps_the_key_and_names_the_entry(void **state)
 	assert_mentions(reply->notes, reply->n_notes, "run: swarmctl stack undo shop d1");
 	assert_mentions(reply->notes, reply->n_notes, "\"before: deploy\" of x-swarm-backup stays");
 	assert_true(has_key());
-	assert_int_equal(send_deploy(ctl_tx_for_kept_release, "", SHOP(4) POLICY("far", ""), NULL), 0);
+	assert_int_equal(send_deploy(ctl_tx_for_kept_release, "", SHOP(4) POLICY("far", ""), NULL),
+			 0);
 	assert_true(has_key());
 }
 
 static void the_key_needs_its_place_and_its_format(void **state)
 {
 	(void)state;
-	assert_refused(SHOP(1) OWN_BACKUP("before_deploy: true"), NEW_CLIENT, SW_EINVAL, "only x-swarm-backup can have \"before\"");
+	assert_refused(SHOP(1) OWN_BACKUP("before_deploy: true"), NEW_CLIENT, SW_EINVAL,
+		       "only x-swarm-backup can have \"before\"");
 	set_format(FEATURE_PROJECT_BACKUPS);
 	assert_refused(SHOP(1) KEY, NEW_CLIENT, SW_EPRECOND, "x-swarm-backup.before");
 }
@@ -424,7 +452,8 @@ static void a_change_to_one_service_only_warns(void **state)
 {
 	(void)state;
 	start(SHOP(1) KEY);
-	const Pb__Service *web = (const Pb__Service *)store_find_by_name(w->store, PB__KIND__KIND_SERVICE, "shop_web");
+	const Pb__Service *web = (const Pb__Service *)store_find_by_name(
+		w->store, PB__KIND__KIND_SERVICE, "shop_web");
 	sw_automsg Pb__ServiceUpdateRequest *r = msg_new(&pb__service_update_request__descriptor);
 	sw_automsg Pb__IdReply *updated = msg_new(&pb__id_reply__descriptor);
 
@@ -461,7 +490,8 @@ static void assert_only_first_two_expire(Pb__Retention *const *retentions, size_
 		msg_add_str(&s->members, &s->n_members, "old");
 		backup_history_add(&h, s, s->time_ms);
 	}
-	sw_autostrv char **expired = backup_list_expired(&h, &(struct retention_terms){"us", all, n + 1, 42 * day_ms});
+	sw_autostrv char **expired =
+		backup_list_expired(&h, &(struct retention_terms){"us", all, n + 1, 42 * day_ms});
 
 	assert_int_equal(sw_strv_len(expired), 2);
 	assert_string_equal(expired[0], "s1-");
@@ -470,7 +500,8 @@ static void assert_only_first_two_expire(Pb__Retention *const *retentions, size_
 
 static void the_last_ten_entries_keep_their_backups(void **state)
 {
-	sw_automsg Pb__ResticRequest *prune = msg_text_read(&pb__restic_request__descriptor, "target { name: \"far\" }");
+	sw_automsg Pb__ResticRequest *prune =
+		msg_text_read(&pb__restic_request__descriptor, "target { name: \"far\" }");
 
 	(void)state;
 	start(SHOP(1) KEY);
