@@ -62,7 +62,7 @@ static void only_calls_on_the_allowlist_are_forwarded(void **state)
 						 "ServiceLogs DataList StackHistory Usage");
 	assert_string_equal(
 		allowed_with_write_access.data,
-		" StackApply StackRollback ServiceUpdate NodeUpdate StackBackup VolumeStatus Exec");
+		" StackApply StackRollback ServiceUpdate NodeUpdate VolumeStatus StackBackup Exec");
 	assert_int_equal(access_policy_for_call("StackApply", &dry_run_request.base), ALLOW_ALWAYS);
 	assert_int_equal(access_policy_for_call("List", &list_nodes.base), ALLOW_ALWAYS);
 	assert_int_equal(access_policy_for_call("List", &list_configs.base), ALLOW_NEVER);

@@ -273,12 +273,12 @@ static void only_another_task_spec_beside_data_takes_one(void **state)
 	assert_false(is_held(DB FILES SERVICE("shop_web", 3, "image: \"web:1\"") KEY));
 	assert_true(is_held(SHOP(1) SERVICE("shop_new", 1, "image: \"web:1\"") KEY));
 	assert_true(is_held(DB FILES SERVICE("shop_web", 1, "image: \"web:1\" env: \"A=1\"") KEY));
-	assert_false(is_held(DB FILES KEY));
 	assert_false(is_held_with(SHOP(2) KEY, NEW_CLIENT "skips_backup: true"));
 	assert_int_equal(send_deploy(ctl_tx_for_kept_release, "", SHOP(3) KEY, NULL), 0);
 	assert_true(reply->changed);
 	roll_back(2);
 	assert_true(reply->changed);
+	assert_false(is_held(DB FILES KEY));
 	assert_null(history_find(w->store, "shop", 0));
 }
 
