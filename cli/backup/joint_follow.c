@@ -141,23 +141,21 @@ int joint_follow_run(struct joint_follow *f, struct sw_error *err)
 	sw_automsg Pb__VolumeStatusReply *s = NULL;
 	int rc = await_switch(f, &s, err);
 
+	if (rc == 0 && s->change != NULL)
+		f->change = take_ptr(&s->change);
 	for (size_t i = 0; rc == 0 && i < s->group->operation->n_joint_ids; i++)
 		rc = await_data_in_place(f, s->group->operation->joint_ids[i], err);
 	return rc;
 }
 
-Pb__HistoryItem *joint_follow_find_entry(const struct joint_follow *f)
+void joint_follow_say_how_to_go_back(const struct joint_follow *f)
 {
-	Pb__StackHistoryRequest request = PB__STACK_HISTORY_REQUEST__INIT;
-	sw_automsg Pb__StackHistoryReply *reply = NULL;
-	struct sw_error ignored;
+	if (f->change != NULL && *f->change->undo_command != 0)
+		fprintf(f->out->out, "To take this back: %s\n", f->change->undo_command);
+	fflush(f->out->out);
+}
 
-	request.stack = (char *)f->stack;
-	if (client_call(f->client, METHOD_StackHistory, &request.base, &reply, &ignored) != 0)
-		return NULL;
-	for (size_t i = 0; i < reply->n_items; i++)
-		if (reply->items[i]->entry != NULL &&
-		    reply->items[i]->entry->operation_id == f->operation_id)
-			return msg_clone_of(Pb__HistoryItem, reply->items[i]);
-	return NULL;
+void joint_follow_fini(struct joint_follow *f)
+{
+	msg_free((ProtobufCMessage *)take_ptr(&f->change));
 }

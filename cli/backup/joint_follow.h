@@ -15,11 +15,10 @@ struct joint_follow {
 
 	bool has_deployed; /* the release is known to be deployed */
 	bool has_switched; /* the project has the other data, even if a node can't put it in place */
+	Pb__HistoryItem *change; /* its entry, once it has switched; older managers name none */
 };
+void joint_follow_fini(struct joint_follow *f);
 
 int joint_follow_run(struct joint_follow *f, struct sw_error *err) SW_MUST_CHECK;
-/**
- * Returns the operation's entry in the history, or NULL if it has none, or the managers can't say. The
- * caller frees it.
- */
-Pb__HistoryItem *joint_follow_find_entry(const struct joint_follow *f);
+/** Prints the command that undoes the operation, if it has replaced anything. */
+void joint_follow_say_how_to_go_back(const struct joint_follow *f);

@@ -314,18 +314,9 @@ static int restoring_on_held(void *arg, struct sw_error *err)
 
 /* ---- following ---- */
 
-static void say_how_to_go_back(const struct restoring *r, const struct joint_follow *f)
-{
-	sw_automsg Pb__HistoryItem *item = joint_follow_find_entry(f);
-
-	if (item != NULL && *item->undo_command != 0)
-		fprintf(r->out->out, "To take this back: %s\n", item->undo_command);
-	fflush(r->out->out);
-}
-
 static int follow(struct restoring *r, struct sw_error *err)
 {
-	struct joint_follow f = {
+	sw_auto(joint_follow) struct joint_follow f = {
 		.client = r->client,
 		.out = r->out,
 		.stack = r->stack,
@@ -345,9 +336,7 @@ static int follow(struct restoring *r, struct sw_error *err)
 	if (rc == 0)
 		fprintf(r->out->out, "The data of %s is restored.%s\n", r->stack,
 			replaces_data(r->started) ? " What it has replaced is kept." : "");
-	if (f.has_switched && replaces_data(r->started))
-		say_how_to_go_back(r, &f);
-	fflush(r->out->out);
+	joint_follow_say_how_to_go_back(&f);
 	if (rc != 0 || !r->wish->brings_release || f.has_deployed)
 		return rc;
 	/* A project that was down has had no services to hold. */

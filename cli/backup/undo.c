@@ -141,24 +141,13 @@ static int undo_on_held(void *arg, struct sw_error *err)
 	return undo_release_deploy(arg, err);
 }
 
-static void say_how_to_go_back(struct undo *u, const struct joint_follow *f)
-{
-	sw_automsg Pb__HistoryItem *item = joint_follow_find_entry(f);
-
-	if (item == NULL)
-		return;
-	u->new_number = item->entry->number;
-	if (*item->undo_command != 0)
-		fprintf(u->out->out, "To take this back: %s\n", item->undo_command);
-}
-
 int undo_run(struct undo *u, struct sw_error *err)
 {
 	SW_ASSERT(u->plan != NULL);
 	u->request->confirmed_key = u->plan->key;
 	if (u->plan->operation_id == 0 && call_leader(u, err) != 0)
 		return err->code;
-	struct joint_follow f = {
+	sw_auto(joint_follow) struct joint_follow f = {
 		.client = u->client,
 		.out = u->out,
 		.stack = u->stack,
@@ -172,8 +161,8 @@ int undo_run(struct undo *u, struct sw_error *err)
 	if (rc == 0)
 		fprintf(u->out->out, "%s has the data%s from before d%" PRIu64 " again.\n",
 			u->stack, f.has_deployed ? " and the release" : "", u->number);
-	if (f.has_switched)
-		say_how_to_go_back(u, &f);
-	fflush(u->out->out);
+	if (f.change != NULL && f.change->entry != NULL)
+		u->new_number = f.change->entry->number;
+	joint_follow_say_how_to_go_back(&f);
 	return rc;
 }

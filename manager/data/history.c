@@ -160,6 +160,17 @@ Pb__DataChange *history_need_entry(struct store_tx *tx, const struct history_cha
 	return e;
 }
 
+const Pb__StackGeneration *history_find_replaced_release(const struct store_tx *tx,
+							 const struct history_change *change)
+{
+	uint64_t next;
+	const Pb__DataChange *e = change->operation_id != 0 ? find_entry_of(tx, change, &next) : NULL;
+
+	if (e == NULL || e->new_generation_id == 0)
+		return NULL;
+	return store_tx_get(tx, PB__KIND__KIND_STACK_GENERATION, e->generation_id);
+}
+
 void history_add(struct store_tx *tx, const struct history_change *change,
 		 const Pb__ReplacedData *piece)
 {

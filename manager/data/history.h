@@ -28,6 +28,9 @@ Pb__DataChange *history_need_entry(struct store_tx *tx, const struct history_cha
  */
 void history_add(struct store_tx *tx, const struct history_change *change,
 		 const Pb__ReplacedData *piece);
+/** If the change's operation has brought a release, returns the generation before that; or NULL. */
+const Pb__StackGeneration *history_find_replaced_release(const struct store_tx *tx,
+							 const struct history_change *change);
 /** Notes the name under which a node keeps what the member's present epoch has replaced. */
 void history_note_kept(struct store_tx *tx, uint64_t node_id, const Pb__GroupMember *m,
 		       const char *kept);

@@ -233,6 +233,20 @@ Pb__BackupItem *project_describe_data(const struct store_tx *tx, const char *nam
 	return item;
 }
 
+/* The service may have got another release just before its data is replaced. The caller frees the result. */
+static char *find_writers_image(const struct store_tx *tx, const struct history_change *change,
+				const Pb__BackupItem *item)
+{
+	const Pb__StackGeneration *replaced = history_find_replaced_release(tx, change);
+
+	if (replaced == NULL)
+		return sw_strdup(item->image);
+	for (size_t i = 0; i < replaced->spec->n_services; i++)
+		if (sw_streq(replaced->spec->services[i]->name, item->service))
+			return service_image_line(replaced->spec->services[i]);
+	return sw_strdup("");
+}
+
 void project_record_replacement(struct store_tx *tx, struct history_change change,
 				const Pb__GroupMember *m, uint64_t node_id, uint64_t next_epoch)
 {
@@ -246,10 +260,12 @@ void project_record_replacement(struct store_tx *tx, struct history_change chang
 
 	if (*change.project == 0)
 		change.project = owner;
+	sw_autofree char *image_line = find_writers_image(tx, &change, item);
+
 	piece.name = m->name;
 	piece.node_id = node_id;
 	piece.series = member_series(m);
-	piece.image_line = item->image;
+	piece.image_line = image_line;
 	piece.epoch = next_epoch;
 	piece.lineage = m->lineage;
 	piece.was_empty = held_data_of(node)->is_complete &&

@@ -1,0 +1,348 @@
+// links: control
+// with: lib/msg_text.c
+/* Tests when the leader refuses to put kept data back, and that it then changes nothing. */
+#include "base/str.h"
+#include "manager/data/copies.h"
+#include "manager/data/history.h"
+#include "manager/volumes/requests.h"
+#include "proto/format_version.h"
+#include "proto/held_data.h"
+#include "proto/volume_group.h"
+#include "tests/lib/msg_text.h"
+#include "tests/unit/control_fixture.h"
+
+#define SERVICE(name, volume, image)                                                   \
+	"services { name: \"" name "\" replicas: 1 task { container { image: \"" image \
+	"\" mounts "                                                                   \
+	"{ type: MOUNT_VOLUME source: \"" volume "\" target: \"/data\" } } } } "
+#define SHOP(image) "name: \"shop\" " SERVICE("shop_db", "shop_rows", image)
+#define ROWS        "shop_rows"
+
+static struct world *w;
+static Pb__StackUndoReply *plan;
+
+static void finish(struct store_tx *owned_tx)
+{
+	commit(w, owned_tx);
+	store_tx_free(owned_tx);
+	run_until_idle(w);
+}
+
+static struct store_tx *begin(void)
+{
+	return store_tx_new(w->store, w->now_ms);
+}
+
+static void settle_tasks(void)
+{
+	struct store_iter it = {0};
+
+	run_until_idle(w);
+	struct store_tx *tx = begin();
+
+	for (const struct store_object *o;
+	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, o->id);
+		Pb__TaskData data = PB__TASK_DATA__INIT;
+		const Pb__TaskStatus running = {.state = PB__TASK_STATE__TASK_RUNNING,
+						.data = &data};
+
+		if (t->desired > PB__TASK_STATE__TASK_RUNNING) {
+			t->state = PB__TASK_STATE__TASK_SHUTDOWN;
+		} else if (t->node_id != 0) {
+			copies_record_status(tx, t, &running);
+			t->state = PB__TASK_STATE__TASK_RUNNING;
+		}
+	}
+	finish(tx);
+}
+
+static void let_time_pass(int64_t ms)
+{
+	w->now_ms += ms;
+	leader_record_heartbeat(w->control.env.leader, 1, (uint64_t)w->now_ms);
+	run_until_idle(w);
+}
+
+static void deploy(const char *spec)
+{
+	sw_autofree char *text = sw_asprintf("prune: true spec { %s }", spec);
+	sw_automsg Pb__StackApplyRequest *r =
+		msg_text_read(&pb__stack_apply_request__descriptor, text);
+	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
+
+	let_time_pass(1);
+	assert_int_equal(handle_request(w, ctl_tx_for_stack_apply, r, reply), 0);
+	settle_tasks();
+	settle_tasks(); /* the successors of those that have stopped */
+}
+
+static const Pb__VolumeGroup *group(void)
+{
+	const Pb__VolumeCopy *c = store_next_volume_copy(w->store, ROWS, &(struct store_iter){0});
+
+	return store_volume_group(w->store, c->group_id);
+}
+
+/* The node has the rows and, unless `name` is NULL, kept data with that suffix and mark. */
+static void list_inventory(const char *name, const char *suffix, uint64_t lineage, uint64_t epoch)
+{
+	struct store_tx *tx = begin();
+	Pb__NodeDescription *d =
+		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description;
+	Pb__HeldData item = PB__HELD_DATA__INIT;
+
+	msg_free((ProtobufCMessage *)d->data);
+	d->data = msg_text_read(&pb__data_inventory__descriptor, "is_complete: true");
+	item.key = held_data_key(ROWS);
+	msg_add(&d->data->items, &d->data->n_items, msg_clone(&item.base));
+	if (name != NULL) {
+		item.key = held_data_key(name);
+		item.own_suffix = (char *)suffix;
+		item.replacing_lineage = lineage;
+		item.replacing_epoch = epoch;
+		msg_add(&d->data->items, &d->data->n_items, msg_clone(&item.base));
+	}
+	finish(tx);
+}
+
+static const Pb__ReplacedData *piece(void)
+{
+	return history_find(w->store, "shop", 1)->pieces[0];
+}
+
+static void report(const char *text)
+{
+	sw_automsg Pb__VolumeReport *r = msg_text_read(&pb__volume_report__descriptor, text);
+	struct store_tx *tx = begin();
+
+	r->node_id = 1;
+	r->group_id = group()->id;
+	r->transition = group()->transition;
+	volumes_apply_report(tx, r);
+	finish(tx);
+}
+
+static void report_kept(void)
+{
+	report("is_settled: true kept: \"" ROWS ".kept-1\"");
+	list_inventory(ROWS ".kept-1", ".kept-1", piece()->lineage, piece()->epoch);
+	settle_tasks();
+}
+
+/* An adoption of older data makes the entry d1. The node has yet to say what it has kept. */
+static int set_up(void **state)
+{
+	(void)state;
+	w = world_new();
+	struct store_tx *tx = begin();
+
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
+		newest_supported_format;
+	store_tx_create(
+		tx, PB__KIND__KIND_NODE,
+		msg_text_read(&pb__node__descriptor,
+			      "id: 1 state: NODE_READY spec { } description { hostname: \"n1\" }"));
+	commit(w, tx);
+	store_tx_free(tx);
+	leader_begin_term(w->control.env.leader, (uint64_t)w->now_ms);
+	let_time_pass(0);
+	deploy(SHOP("db:1"));
+	list_inventory(ROWS ".kept-0", "", 0, 0);
+	sw_automsg Pb__VolumeAdoptRequest *r = msg_text_read(
+		&pb__volume_adopt_request__descriptor,
+		"volume: \"" ROWS "\" node: \"n1\" kept: \"" ROWS ".kept-0\" confirmed_node_id: 1");
+	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
+
+	let_time_pass(1);
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_adopt, r, reply), 0);
+	settle_tasks();
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	msg_free((ProtobufCMessage *)take_ptr(&plan));
+	world_free(w);
+	return 0;
+}
+
+/* Returns the error, or "". A key of 0 asks for the plan. */
+static const char *undo(uint64_t key)
+{
+	Pb__StackUndoRequest r = PB__STACK_UNDO_REQUEST__INIT;
+
+	r.stack = "shop";
+	r.number = 1;
+	r.confirmed_key = key;
+	msg_free((ProtobufCMessage *)plan);
+	plan = msg_new(&pb__stack_undo_reply__descriptor);
+	return handle_request(w, ctl_tx_for_stack_undo, &r, plan) != 0 ? w->err.msg : "";
+}
+
+static void expect_refusal(uint64_t key, const char *phrase)
+{
+	uint64_t version = group()->version;
+	const char *said = undo(key);
+
+	if (strstr(said, phrase) == NULL)
+		fail_msg("expected \"%s\", got \"%s\"", phrase, said);
+	assert_int_equal(group()->version, version);
+}
+
+static void begin_undo(void)
+{
+	assert_string_equal(undo(0), "");
+	assert_string_equal(undo(plan->key), "");
+	run_until_idle(w);
+	assert_int_equal(group()->operation->undoes, 1);
+}
+
+static int roll_back(void)
+{
+	Pb__StackRollbackRequest r = PB__STACK_ROLLBACK_REQUEST__INIT;
+	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
+
+	r.ref = "shop";
+	r.generation = plan->generation;
+	r.operation_id = plan->operation_id;
+	return handle_request(w, ctl_tx_for_stack_rollback, &r, reply);
+}
+
+static uint64_t generation(void)
+{
+	return ((const Pb__Stack *)store_find_by_name(w->store, PB__KIND__KIND_STACK, "shop"))
+		->generation;
+}
+
+static void test_a_lost_report_does_not_lose_the_kept_data(void **state)
+{
+	(void)state;
+	expect_refusal(0, "n1 has not put the earlier shop_rows aside yet");
+	report("is_settled: true");
+	list_inventory(ROWS ".kept-1-2", ".kept-1-2", piece()->lineage, piece()->epoch);
+	assert_string_equal(undo(0), "");
+	assert_string_equal(plan->data[0]->from, ROWS ".kept-1-2");
+}
+
+static void test_other_data_under_the_name_is_not_put_back(void **state)
+{
+	(void)state;
+	report_kept();
+	let_time_pass(6000);
+	list_inventory(ROWS ".kept-1", ".kept-1", piece()->lineage + 1, piece()->epoch);
+	expect_refusal(0, "n1 no longer has the earlier data of shop_rows");
+	list_inventory(ROWS ".kept-1", ".kept-1", piece()->lineage, piece()->epoch + 1);
+	expect_refusal(0, "n1 no longer has the earlier data of shop_rows");
+	list_inventory("blog_rows.kept-1", ".kept-1", piece()->lineage, piece()->epoch);
+	expect_refusal(0, "n1 no longer has the earlier data of shop_rows");
+}
+
+static void test_a_neighbor_is_not_affected(void **state)
+{
+	(void)state;
+	report_kept();
+	deploy("name: \"blog\" " SERVICE("blog_look", ROWS ".kept-1", "db:1"));
+	expect_refusal(0, "shop_rows.kept-1 is in use by blog_look.1");
+	deploy("name: \"blog\" " SERVICE("blog_look", ROWS, "db:1"));
+	expect_refusal(0, "shop_rows belongs to the stack blog too");
+}
+
+static void test_a_node_that_is_down_is_named(void **state)
+{
+	(void)state;
+	report_kept();
+	struct store_tx *tx = begin();
+
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->state = PB__NODE_STATE__NODE_DOWN;
+	commit(w, tx);
+	store_tx_free(tx);
+	expect_refusal(0, "the earlier data of shop_rows is on n1, which is down");
+}
+
+static void test_a_deploy_voids_the_plan(void **state)
+{
+	(void)state;
+	report_kept();
+	assert_string_equal(undo(0), "");
+	uint64_t key = plan->key;
+
+	assert_int_equal(plan->generation, 0);
+	deploy(SHOP("db:2"));
+	expect_refusal(key, "the project has changed since the plan was shown");
+	assert_string_equal(undo(0), "");
+	assert_int_equal(plan->generation, 1);
+	assert_int_equal(plan->n_later, 1);
+}
+
+static void test_the_entry_has_the_release_that_the_undo_replaced(void **state)
+{
+	(void)state;
+	report_kept();
+	deploy(SHOP("db:2"));
+	begin_undo();
+	assert_int_equal(roll_back(), 0);
+	settle_tasks();
+	let_time_pass(200);
+	const Pb__DataChange *e = history_find(w->store, "shop", 0);
+
+	assert_int_equal(e->number, 2);
+	assert_int_equal(e->undoes, 1);
+	assert_int_equal(e->generation, 2);
+	assert_int_equal(e->n_pieces, 1);
+	assert_string_equal(e->pieces[0]->image_line, "db:2");
+	assert_string_equal(group()->members[0]->kept_name, ROWS ".kept-1");
+}
+
+static void test_a_release_that_comes_too_late_is_not_deployed(void **state)
+{
+	(void)state;
+	report_kept();
+	deploy(SHOP("db:2"));
+	begin_undo();
+	settle_tasks();
+	for (int s = 0; s < 125; s++)
+		let_time_pass(1000);
+	assert_int_equal(roll_back(), SW_EPRECOND);
+	assert_string_equal(w->err.msg, "the data of shop no longer waits for a release");
+	assert_int_equal(generation(), 2);
+	assert_int_equal(history_find(w->store, "shop", 0)->number, 1);
+	assert_string_equal(undo(0), "");
+}
+
+static void test_kept_data_is_not_deleted_during_its_undo(void **state)
+{
+	(void)state;
+	report_kept();
+	deploy(SHOP("db:2"));
+	begin_undo();
+	struct store_tx *tx = begin();
+	struct sw_error err;
+
+	assert_int_equal(volumes_discard(tx, ROWS ".kept-1", &err), SW_EPRECOND);
+	store_tx_free(tx);
+	assert_non_null(strstr(err.msg, "shop_rows is part of the undo of d1"));
+	list_inventory(NULL, "", 0, 0);
+	let_time_pass(200);
+	assert_string_equal(group()->operation->error, "shop_rows.kept-1 has been deleted");
+	assert_int_equal(roll_back(), SW_EPRECOND);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_a_lost_report_does_not_lose_the_kept_data),
+		TEST(test_other_data_under_the_name_is_not_put_back),
+		TEST(test_a_neighbor_is_not_affected),
+		TEST(test_a_node_that_is_down_is_named),
+		TEST(test_a_deploy_voids_the_plan),
+		TEST(test_the_entry_has_the_release_that_the_undo_replaced),
+		TEST(test_a_release_that_comes_too_late_is_not_deployed),
+		TEST(test_kept_data_is_not_deleted_during_its_undo),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
