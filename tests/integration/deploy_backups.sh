@@ -33,11 +33,13 @@ old() { with_key "$old_bin/swarmctl" "$@"; }
 said() { output_matches "$1" cat "$work_dir/said"; } # PATTERN
 hear() { "$@" >"$work_dir/said" 2>&1 || { local status=$?; cat "$work_dir/said"; return $status; }; }
 count_extras() { laptop stack backups shop --format '{{.Kind}}' | grep -c extra; }
+last_save() { laptop backup-target ls --format '{{.Cluster}}'; }
+is_saved() { output_matches '^saved .* UTC$' last_save; }
 release_is() { output_is "$1" laptop exec shop_web sh -c 'echo $RELEASE'; }
 
 start_lab 2 1
 make_cheap_repository "$work_dir/vault" "$work_dir/password"
-check "there is a target" ctl n1 backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
+check "there is a target" ctl n1 backup-target create vault "$work_dir/vault" --password-file "$work_dir/password" --keep-cluster
 write_project ", before: deploy"
 check "a project without data takes no backup" output_lacks "Backing up" laptop up -d
 check "it gets a row" laptop exec shop_db sh -c 'echo first >/data/row'
@@ -84,9 +86,12 @@ mv "$work_dir/away" "$work_dir/vault"
 echo "== compose run"
 check "the deployed image takes no backup" output_lacks "Backing up" ci compose run --rm --no-deps web true
 echo 2 >image/version
+check "the cluster's state is saved" within 90 is_saved
+saved=$(last_save)
 check "a command in a new image fails" hear exits_with 9 laptop compose run --rm --no-deps --build web sh -c 'exit 9'
 check "it has an entry" said "This run is d3 "
 check "which can be undone" said "To undo, run: swarmctl stack undo shop d3$"
+check "the entry alone has the state saved again" within 60 eval 'is_saved && output_differs "$saved" last_save'
 
 echo "== a carry"
 export VOLUME=rows2

@@ -465,6 +465,27 @@ static void a_change_to_one_service_only_warns(void **state)
 	assert_mentions(updated->warnings, updated->n_warnings, "no backup was taken first");
 }
 
+static void so_does_a_change_to_a_secret(void **state)
+{
+	sw_automsg Pb__IdReply *updated = msg_new(&pb__id_reply__descriptor);
+	sw_automsg Pb__SecretUpdateRequest *r =
+		msg_text_read(&pb__secret_update_request__descriptor,
+			      "ref: \"shop_token\" spec { data: \"new\" }");
+
+	(void)state;
+	start(DB SERVICE(
+		"shop_web", 1,
+		"image: \"web\" secrets { name: \"shop_token\" target: \"token\" }") "secrets { "
+										     "name: "
+										     "\"shop_"
+										     "token\" "
+										     "data: "
+										     "\"old\" "
+										     "} " KEY);
+	assert_int_equal(handle_request(w, ctl_tx_for_secret_update, r, updated), 0);
+	assert_mentions(updated->warnings, updated->n_warnings, "no backup was taken first");
+}
+
 /* ---- retention ---- */
 
 /* The target has a month of daily backups, after the extra ones s1 to s12. Each ID ends in "-". */
@@ -538,6 +559,7 @@ int main(void)
 		TEST(going_back_keeps_the_key_and_names_the_entry),
 		TEST(the_key_needs_its_place_and_its_format),
 		TEST(a_change_to_one_service_only_warns),
+		TEST(so_does_a_change_to_a_secret),
 		TEST(the_last_ten_entries_keep_their_backups),
 	};
 

@@ -105,6 +105,7 @@ static const struct {
 	const char *path, *first, *second;
 } value_pairs[] = {
 	{"services.*.deploy.mode", "\"replicated\"", "\"global\""},
+	{"x-swarm-backup.before", "null", "\"deploy\""},
 	{"x-swarm-backup.instant", "\"project\"", "\"node\""},
 	{"*.x-swarm-data", "\"shared\"", "\"scratch\""},
 	{"services.*.deploy.*_config.failure_action", "\"pause\"", "\"continue\""},
