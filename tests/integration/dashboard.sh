@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 60 s
+# Test: functional, 90 s
 # Tests `swarmctl status`, read-only contexts, and the dashboard's server.
 # The dashboard's web page is tested by tests/page/run.
 set -uo pipefail
@@ -23,6 +23,45 @@ start_dashboard() { # NAME CONTEXT [OPTION...]: starts a dashboard, and waits un
 call_dashboard() {
 	nsenter --net="/run/netns/swl-$LAB" /usr/bin/python3 "$integration_dir/dashboard_client.py" "$(cat "$work_dir/$1.link")" \
 		"${@:2}"
+}
+
+read_note() { with_context ann exec notes_app cat /data/note; }
+write_note() { with_context ann exec notes_app sh -c "echo $1 >/data/note"; }
+undo_request() { echo "{\"stack\":\"notes\",\"number\":$1${2:+,\"key\":\"$2\"}}"; } # NUMBER [KEY]
+plan_key() { call_dashboard writable Undo "$(undo_request "$1")" | grep -oP '"key":"\K[0-9]+'; }
+check_undo() {
+	local stale_key
+	mkdir "$work_dir/notes" && echo secret >"$work_dir/password"
+	echo '{services: {app: {image: busybox, init: true, command: sleep 1d, volumes: ["data:/data"]}}, volumes: {data: {}}}' \
+		>"$work_dir/notes/compose.yml"
+	check "a project with data is deployed" with_context ann up -d -f "$work_dir/notes/compose.yml"
+	check "a target is created" with_context ann backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
+	check "a note is written" write_note first
+	check "it is backed up" with_context ann stack backup --to vault notes
+	check "the note changes" write_note second
+	check "a restore names its undo" output_matches "To take this back: swarmctl stack undo notes d1" \
+		with_context ann stack restore --yes --from vault notes
+	check "the viewer's page has the entry" output_matches '"actor":"ann".*"summary":"restored notes_data"' \
+		call_dashboard viewer StackHistory '{"stack":"notes"}'
+	check "its plan is shown" output_matches "This returns notes to .*notes_data.kept-" call_dashboard writable Undo "$(undo_request 1)"
+	stale_key=$(plan_key 1)
+	check "an undo needs --write" output_matches "with --write" call_dashboard readonly Undo "$(undo_request 1 "$stale_key")"
+	check "the viewer can't undo" output_matches "viewer.* is read-only" call_dashboard viewer Undo "$(undo_request 1 "$stale_key")"
+	check "a key that is no number is refused" output_matches "expected that of a plan" call_dashboard writable Undo "$(undo_request 1 x)"
+	check "the page can't call the managers' method itself" output_matches "does not allow this" call_dashboard writable StackUndo '{}'
+	check "a colleague restores one volume, and is told its undo" output_matches "To take this back: swarmctl stack undo notes d2" \
+		with_context ann volume restore --yes --from vault notes_data
+	check "so the plan is out of date" output_matches SW_ECONFLICT call_dashboard writable Undo "$(undo_request 1 "$stale_key")"
+	check "nothing has been undone so far" output_is first read_note
+	check "a new plan is carried out" output_matches '"new_number":3' call_dashboard writable Undo "$(undo_request 1 "$(plan_key 1)")"
+	check "the later note is back" within 20 output_is second read_note
+	check "the project goes" with_context ann down -p notes
+	check "its history stays" output_matches "d3 .* ann +undoes d1; returned notes_data" with_context viewer stack history --all notes
+	check "kept data is listed with its undo" output_matches "d3 replaced.*: swarmctl stack undo notes d3" with_context viewer stack data notes
+	# shellcheck disable=SC2046 # the names have no spaces
+	check "it is deleted" with_context ann volume rm $(with_context ann volume ls -q | grep '^notes_data\.kept-')
+	check "the history no longer promises the undo" output_matches "d3 .*can't be undone: notes_data.kept-[0-9]+ has been put back or deleted" \
+		with_context viewer stack history --all notes
 }
 
 echo "== contexts"
@@ -98,6 +137,7 @@ check "an upload then finds that stack, by the name as it is written" output_mat
 check "a rollback is prepared for its risks" \
 	output_matches '"ref":"My.Shop".*"risk_terms":\{' call_dashboard readonly PrepareRollback '{"ref":"My.Shop"}'
 check "the stack is removed" with_context ann stack rm My.Shop
+check_undo
 check "the service is removed" with_context ann service rm web
 check "the event identifies the operator who removed the service" \
 	within 120 output_matches "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now

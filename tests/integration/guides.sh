@@ -185,14 +185,21 @@ run_pages() { # FOLDER PAGE...
 	done
 }
 run_pages shop first-server
-follow_guide "$repo_dir/README.md"
+# README's bad release is one of the album, so that part waits for the pages that make it.
+mkdir "$work_dir/start" "$work_dir/rest"
+sed '/^## A bad release/,$d' "$repo_dir/README.md" >"$work_dir/start/README.md"
+sed -n '/^## A bad release/,$p' "$repo_dir/README.md" >"$work_dir/rest/README.md"
+follow_guide "$work_dir/start/README.md"
 check "README's project is removed" swarmctl down -v
 for page in secrets privileges; do
 	run_pages $page $page
 	check "$page.md: the project is removed" swarmctl down -v
 done
-run_pages album application concepts deploys backups staging colleagues \
-	more-servers maintenance lost-server recovery database-upgrade
+run_pages album application concepts backups deploys
+cp compose.yaml "$work_dir/album.yaml"
+follow_guide "$work_dir/rest/README.md"
+cp "$work_dir/album.yaml" compose.yaml
+run_pages album staging colleagues more-servers maintenance lost-server recovery database-upgrade
 for mention in "${postponed_mentions[@]}"; do run_postponed_mention "${mention%%:*}" "${mention#*:}"; done
 check "no guide is left out" output_is "" list_other_pages
 finish_test

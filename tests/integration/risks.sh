@@ -189,11 +189,11 @@ check "it has new rows" inside db_db 'echo new >/pg/file'
 check "both nodes take tasks" ctl n1 node update --availability active n2
 check "the carry fails" remember exits_with 5 laptop volume carry --yes db_rows
 check "it advises no rollback" output_is "" sed -n /rollback/p "$work_dir/said"
-adopt_command='swarmctl volume adopt db_blank n1 --from [^ ]+ --alone'
-check "it prints the way back" was_told "$adopt_command"
-check "so does the status" output_matches "$adopt_command" not laptop status
-sed -i 's/--alone$/--alone --yes/' "$work_dir/said"
-check "that command works" follow_advice "$adopt_command --yes"
+undo_command='swarmctl stack undo db d[0-9]+'
+check "it prints the way back" was_told "$undo_command"
+check "so does the status" output_matches "To return db to its data .*: $undo_command" not laptop status
+sed -i '/stack undo/s/$/ --yes/' "$work_dir/said"
+check "that command works" follow_advice "$undo_command --yes"
 check "the new rows are back" within 20 output_is new inside db_db 'cat /pg/file'
 check "the status asks for a restart" within 20 output_matches "service update --force db_db" not laptop status
 check "which works" laptop service update --force db_db

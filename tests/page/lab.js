@@ -70,18 +70,19 @@ async function testProjectHeading(page) {
 	const git = (...args) => execFileSync('git', ['-C', dir, '-c', 'user.name=a', '-c', 'user.email=a@a.test', ...args],
 		{ encoding: 'utf8' });
 	const app = { image: 'busybox', init: true, command: 'httpd -f -h /data' };
+	const writeProject = () => fs.writeFileSync(`${dir}/compose.yml`, JSON.stringify({
+		services: {
+			web: { ...app, ports: ['8080:80'], 'x-http': 'blog.test', volumes: ['./uploads:/data'] },
+			db: { ...app, command: 'httpd -f -p 5432', ports: ['5432:5432'], volumes: ['data:/data'] },
+			migrate: { ...app, command: 'true' },
+		},
+		volumes: { data: {} },
+	}));
 
 	await step("a project's heading has its addresses, its last deploy and its data", async () => {
 		fs.mkdirSync(`${dir}/uploads`, { recursive: true });
 		fs.writeFileSync(`${dir}/uploads/index.html`, 'hello');
-		fs.writeFileSync(`${dir}/compose.yml`, JSON.stringify({
-			services: {
-				web: { ...app, ports: ['8080:80'], 'x-http': 'blog.test', volumes: ['./uploads:/data'] },
-				db: { ...app, command: 'httpd -f -p 5432', ports: ['5432:5432'], volumes: ['data:/data'] },
-				migrate: { ...app, command: 'true' },
-			},
-			volumes: { data: {} },
-		}));
+		writeProject();
 		git('init', '-q');
 		git('add', '.');
 		git('commit', '-qm', 'begin');
@@ -112,6 +113,38 @@ async function testProjectHeading(page) {
 		await page.waitForVisible('[data-project=shop] .deploy', 'by ann');
 		assert.equal(await page.countElements('[data-project=shop] :is(a, .data)'), 0);
 		await screenshotAndCheckAccessibility(page, 'projects');
+	});
+	await step('the restore is in the history, and only a page that may write offers its plan', async () => {
+		const viewersPage = await newPage((await swarmctl('--context', 'viewer').startDashboard('--write')).link);
+
+		await viewersPage.clickService('blog_db');
+		await viewersPage.keyboard.press('v');
+		await viewersPage.waitForVisible('.generations tr', /d1.*by ann.*restored blog/);
+		await viewersPage.clickButton('Undo d1…');
+		await viewersPage.waitForVisible('dialog', /This context is read-only.*swarmctl stack undo blog d1/);
+		assert.equal(await viewersPage.countElements('dialog .primary'), 0);
+		await viewersPage.close();
+	});
+	await step('an undo shows its plan, detects a concurrent change, and returns the data', async () => {
+		await page.clickService('blog_db');
+		await page.keyboard.press('v');
+		await page.clickButton('Undo d1…');
+		await page.waitForVisible('.undo-plan', /This returns blog to .*blog_data\.kept-/);
+		await screenshotAndCheckAccessibility(page, 'undo');
+		app.environment = ['TEXT=<img src=x onerror=alert(1)>'];
+		writeProject();
+		ctl('up', '-d', '-f', `${dir}/compose.yml`);
+		await page.clickButton('Undo');
+		await page.waitForVisible('dialog', /Generation 2, which ann deployed.*The plan was out of date/);
+		await confirmDialog(page, 'Undo');
+		await page.waitForVisible('.generations tr', /3, d2.*undoes d1/);
+		await page.waitForVisible('.generations tr', /d1.*It can't be undone: d2 has undone it already/);
+		await page.waitForVisible('.generations', '<img src=x onerror=alert(1)>');
+		assert.equal(await page.countElements('img, [aria-label="Undo d1…"]'), 0);
+		await waitUntil(() => /blog_db +\S+ +1\/1/.test(ctl('service', 'ls')));
+		assert.match(ctl('exec', 'blog_db', 'ls', '/data'), /row/);
+		await screenshotAndCheckAccessibility(page, 'data-history');
+		await page.keyboard.press('Escape');
 		ctl('down', '-v', '-f', `${dir}/compose.yml`);
 		await testBackupBeforeDeploy(page);
 		ctl('volume', 'rm', 'blog:./uploads');
