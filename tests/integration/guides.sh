@@ -199,7 +199,11 @@ run_pages album application concepts backups deploys
 cp compose.yaml "$work_dir/album.yaml"
 follow_guide "$work_dir/rest/README.md"
 cp "$work_dir/album.yaml" compose.yaml
-run_pages album staging colleagues more-servers maintenance lost-server recovery database-upgrade
+run_pages album staging colleagues more-servers maintenance lost-server recovery
+check "the restored cluster promises no undo with lost kept data" \
+	output_matches "d1 .*can't be undone: the node that had .* has left the cluster" swarmctl stack history --all
+check "a deploy's backup can still be returned to" output_matches "album_data .* backup " swarmctl stack undo --dry-run album d2
+run_pages album database-upgrade
 for mention in "${postponed_mentions[@]}"; do run_postponed_mention "${mention%%:*}" "${mention#*:}"; done
 check "no guide is left out" output_is "" list_other_pages
 finish_test

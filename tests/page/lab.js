@@ -143,6 +143,7 @@ async function testProjectHeading(page) {
 		assert.equal(await page.countElements('img, [aria-label="Undo d1…"]'), 0);
 		await waitUntil(() => /blog_db +\S+ +1\/1/.test(ctl('service', 'ls')));
 		assert.match(ctl('exec', 'blog_db', 'ls', '/data'), /row/);
+		assert(fs.existsSync(`${dir}/uploads/photo`));
 		await screenshotAndCheckAccessibility(page, 'data-history');
 		await page.keyboard.press('Escape');
 		ctl('down', '-v', '-f', `${dir}/compose.yml`);
