@@ -20,17 +20,17 @@ int way_back_list(struct client *client, const char *project, Pb__StackHistoryRe
 	return rc;
 }
 
-void way_back_print(const struct reporter *out, const Pb__HistoryItem *item)
+void way_back_print(FILE *f, const Pb__HistoryItem *item)
 {
 	if (item == NULL || *item->undo_command == 0)
 		return;
 	/* The two streams may share a terminal. */
-	fflush(out->out);
+	fflush(stdout);
 	if (*item->obstacle != 0)
-		fprintf(out->err, "To take this back later (%s now): %s\n", item->obstacle,
+		fprintf(f, "To take this back later (%s now): %s\n", item->obstacle,
 			item->undo_command);
 	else
-		fprintf(out->err, "To take this back: %s\n", item->undo_command);
+		fprintf(f, "To take this back: %s\n", item->undo_command);
 }
 
 static bool is_wanted(const Pb__DataChange *e, uint64_t number, uint64_t operation_id)
@@ -55,5 +55,5 @@ void way_back_announce(struct client *client, const struct reporter *out, const 
 	}
 	for (size_t i = 0; i < list->n_items; i++)
 		if (is_wanted(list->items[i]->entry, number, operation_id))
-			way_back_print(out, list->items[i]);
+			way_back_print(out->err, list->items[i]);
 }

@@ -8,7 +8,7 @@
 int way_back_list(struct client *client, const char *project, Pb__StackHistoryReply **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** Prints the command that takes the entry back. Prints nothing if there is none, or `item` is NULL. */
-void way_back_print(const struct reporter *out, const Pb__HistoryItem *item);
-/** Likewise, for the project's entry with this number, or else for that of this operation. */
+void way_back_print(FILE *f, const Pb__HistoryItem *item);
+/** Likewise, to `out->err`, for the project's entry with this number, or else for that of this operation. */
 void way_back_announce(struct client *client, const struct reporter *out, const char *project,
 		       uint64_t number, uint64_t operation_id);

@@ -73,5 +73,7 @@ int cmd_stack_undo(struct cli *cli, struct sw_error *err)
 		return 0;
 	if (confirm(&u, err) != 0 || volume_note_routes(cli, err) != 0 || undo_run(&u, err) != 0)
 		return err->code;
+	/* The entry's failure may have paused an update, which says nothing about the earlier data. */
+	cli_waiting(cli)->keeps_specs = u.plan->generation == 0 && *u.plan->release == 0;
 	return u.plan->is_deployed ? volume_await_stack(cli, u.stack, err) : 0;
 }

@@ -191,7 +191,7 @@ int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, str
 	SW_ASSERT(in_place != NULL);
 	int rc = await_outcome(cli, started, in_place, err);
 
-	way_back_print(cli_reporter(cli), in_place->change);
+	way_back_print(stderr, in_place->change);
 	return rc;
 }
 
