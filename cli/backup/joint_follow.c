@@ -6,6 +6,7 @@
 #include "cli/backup/project_calls.h"
 #include "cli/backup/restore_report.h"
 #include "cli/output/progress_line.h"
+#include "cli/output/way_back.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 
@@ -150,8 +151,7 @@ int joint_follow_run(struct joint_follow *f, struct sw_error *err)
 
 void joint_follow_say_how_to_go_back(const struct joint_follow *f)
 {
-	if (f->change != NULL && *f->change->undo_command != 0)
-		fprintf(f->out->out, "To take this back: %s\n", f->change->undo_command);
+	way_back_print(f->out->out, f->change);
 	fflush(f->out->out);
 }
 

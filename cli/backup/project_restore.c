@@ -314,6 +314,12 @@ static int restoring_on_held(void *arg, struct sw_error *err)
 
 /* ---- following ---- */
 
+/* In a recovery, the earlier data has gone with its nodes. */
+static bool keeps_replaced_data(const struct restoring *r)
+{
+	return replaces_data(r->started) && !r->wish->is_recovery;
+}
+
 static int follow(struct restoring *r, struct sw_error *err)
 {
 	sw_auto(joint_follow) struct joint_follow f = {
@@ -335,8 +341,9 @@ static int follow(struct restoring *r, struct sw_error *err)
 			      r->stack);
 	if (rc == 0)
 		fprintf(r->out->out, "The data of %s is restored.%s\n", r->stack,
-			replaces_data(r->started) ? " What it has replaced is kept." : "");
-	joint_follow_say_how_to_go_back(&f);
+			keeps_replaced_data(r) ? " What it has replaced is kept." : "");
+	if (!r->wish->is_recovery)
+		joint_follow_say_how_to_go_back(&f);
 	if (rc != 0 || !r->wish->brings_release || f.has_deployed)
 		return rc;
 	/* A project that was down has had no services to hold. */

@@ -1,9 +1,9 @@
 /* `stack promote`. The leader makes the plan, and words it (manager/volumes/project_promotion.c). */
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/backup/way_back.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/two_sets.h"
+#include "cli/output/way_back.h"
 #include "proto/msg.h"
 
 #include <stdio.h>

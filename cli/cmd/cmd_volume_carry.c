@@ -1,10 +1,10 @@
 /* `volume carry`. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/backup/way_back.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/carry_check.h"
 #include "cli/deploy/wait.h"
+#include "cli/output/way_back.h"
 #include "proto/msg.h"
 #include "proto/volume_group.h"
 

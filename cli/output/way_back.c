@@ -1,16 +1,90 @@
 #include "cli/output/way_back.h"
 
+#include "proto/msg.h"
+
 #include <inttypes.h>
+
+/* ---- after a change of data ---- */
+
+int way_back_list(struct client *client, const char *project, Pb__StackHistoryReply **ret,
+		  struct sw_error *err)
+{
+	Pb__StackHistoryRequest request = PB__STACK_HISTORY_REQUEST__INIT;
+	struct sw_error why;
+
+	request.stack = (char *)project;
+	int rc = client_call(client, METHOD_StackHistory, &request.base, ret, &why);
+
+	if (rc == SW_EUNSUPP) {
+		*ret = msg_new(&pb__stack_history_reply__descriptor);
+		return 0;
+	}
+	if (rc != 0)
+		*err = why;
+	return rc;
+}
+
+void way_back_print(FILE *f, const Pb__HistoryItem *item)
+{
+	if (item == NULL || *item->undo_command == 0)
+		return;
+	/* The two streams may share a terminal. */
+	fflush(stdout);
+	if (*item->obstacle != 0)
+		fprintf(f, "To take this back later (%s now): %s\n", item->obstacle,
+			item->undo_command);
+	else
+		fprintf(f, "To take this back: %s\n", item->undo_command);
+}
+
+static bool is_wanted(const Pb__DataChange *e, uint64_t number, uint64_t operation_id)
+{
+	return number != 0 ? e->number == number : e->operation_id == operation_id;
+}
+
+void way_back_announce(struct client *client, const struct reporter *out, const char *project,
+		       uint64_t number, uint64_t operation_id)
+{
+	sw_automsg Pb__StackHistoryReply *list = NULL;
+	struct sw_error why;
+
+	if (*project == 0 || (number == 0 && operation_id == 0))
+		return;
+	/* The change is made, so this must not fail the command, or hide why it has failed. */
+	if (way_back_list(client, project, &list, &why) != 0) {
+		reporter_warn(out,
+			      "can't tell how to take this back (swarmctl stack history %s): %s",
+			      project, why.msg);
+		return;
+	}
+	for (size_t i = 0; i < list->n_items; i++)
+		if (is_wanted(list->items[i]->entry, number, operation_id))
+			way_back_print(out->err, list->items[i]);
+}
+
+/* ---- after a deploy ---- */
+
+/* A first deploy has no earlier release, which would mount the original again. */
+static bool is_carry_with_way_back(const Pb__DataChange *e)
+{
+	return e->kind == PB__DATA_CHANGE_KIND__CHANGE_CARRY && e->generation_id != 0;
+}
 
 void way_back_print_entry(const struct reporter *out, const Pb__DataChange *e)
 {
 	FILE *f = reporter_progress(out);
 
-	if (out->is_quiet || e->n_backups == 0)
+	if (out->is_quiet)
 		return;
-	fprintf(f, "This %s is d%" PRIu64 " in the history of %s, with the backup %.8s in %s\n",
-		*e->one_off != 0 ? "run" : "deploy", e->number, e->project, e->backups[0]->snapshot,
-		e->backups[0]->target);
+	if (is_carry_with_way_back(e))
+		fprintf(f, "To take this back: swarmctl stack undo %s d%" PRIu64 "\n", e->project,
+			e->number);
+	else if (e->n_backups > 0)
+		fprintf(f,
+			"This %s is d%" PRIu64
+			" in the history of %s, with the backup %.8s in %s\n",
+			*e->one_off != 0 ? "run" : "deploy", e->number, e->project,
+			e->backups[0]->snapshot, e->backups[0]->target);
 	fflush(f);
 }
 
@@ -18,13 +92,17 @@ void way_back_print_choices(const struct waiting *waiting)
 {
 	const Pb__DataChange *e = waiting->data_change;
 
-	if (e == NULL || e->n_backups == 0)
+	if (e == NULL || (e->n_backups == 0 && !is_carry_with_way_back(e)))
 		return;
 	FILE *f = waiting->out->err;
 	/* A rollback would not take back a carry, and needs a release on both sides of the deploy. */
 	bool can_roll_back = e->new_generation_id != 0 && e->generation_id != 0 && e->n_pieces == 0;
 
-	if (can_roll_back)
+	if (e->n_backups == 0)
+		fputs("An undo returns the release and the data from before the copy, and sets the "
+		      "later writes aside.\n",
+		      f);
+	else if (can_roll_back)
 		fprintf(f,
 			"A rollback returns only the release, and keeps the data as it is now. An "
 			"undo "

@@ -1,9 +1,19 @@
-/** What a deploy says about the entry that it has made (docs/protocols/history.md). */
+/** What a command says about the entry that it has made (docs/protocols/history.md). */
 #pragma once
 
+#include "cli/client/client.h"
 #include "cli/client/waiting.h"
 
-/** Names the entry, and the backup in it. */
+/** Lists the project's entries. A manager before release 0.6 has none. `err` stays as it is on success. */
+int way_back_list(struct client *client, const char *project, Pb__StackHistoryReply **ret,
+		  struct sw_error *err) SW_MUST_CHECK;
+/** Prints the command that takes the entry back. Prints nothing if there is none, or `item` is NULL. */
+void way_back_print(FILE *f, const Pb__HistoryItem *item);
+/** Likewise, to `out->err`, for the project's entry with this number, or else for that of this operation. */
+void way_back_announce(struct client *client, const struct reporter *out, const char *project,
+		       uint64_t number, uint64_t operation_id);
+
+/** Names a deploy's entry and the backup in it, or the undo of its carry. */
 void way_back_print_entry(const struct reporter *out, const Pb__DataChange *e);
-/** For a command that has failed: if its deploy was backed up first, says how to take it back. */
+/** For a command that has failed: if its deploy was backed up first or has carried data, says how to take it back. */
 void way_back_print_choices(const struct waiting *waiting);
