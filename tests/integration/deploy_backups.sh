@@ -31,10 +31,11 @@ with_key() { SWARM_CONTEXT=$work_dir/ci.ctx timeout 300 nsenter --net="/run/netn
 ci() { with_key "$(<"$run_dir/bin")/swarmctl" "$@"; }
 old() { with_key "$old_bin/swarmctl" "$@"; }
 said() { output_matches "$1" cat "$work_dir/said"; } # PATTERN
-hear() { "$@" >"$work_dir/said" 2>&1 || { local status=$?; cat "$work_dir/said"; return $status; }; }
+hear() { "$@" >"$work_dir/said" 2>&1 || { local status=$?; cat "$work_dir/said"; return "$status"; }; }
 count_extras() { laptop stack backups shop --format '{{.Kind}}' | grep -c extra; }
 last_save() { laptop backup-target ls --format '{{.Cluster}}'; }
 is_saved() { output_matches '^saved .* UTC$' last_save; }
+is_saved_after() { is_saved && output_differs "$1" last_save; } # EARLIER-SAVE
 release_is() { output_is "$1" laptop exec shop_web sh -c 'echo $RELEASE'; }
 
 start_lab 2 1
@@ -91,7 +92,7 @@ saved=$(last_save)
 check "a command in a new image fails" hear exits_with 9 laptop compose run --rm --no-deps --build web sh -c 'exit 9'
 check "it has an entry" said "This run is d3 "
 check "which can be undone" said "To undo, run: swarmctl stack undo shop d3$"
-check "the entry alone has the state saved again" within 60 eval 'is_saved && output_differs "$saved" last_save'
+check "the entry alone has the state saved again" within 60 is_saved_after "$saved"
 
 echo "== a carry"
 export VOLUME=rows2
