@@ -99,7 +99,8 @@ check "which promotes the rows too" output_matches "Promoted gallery_rows on n1"
 check_verdict
 check "the later rows are kept" within 20 output_matches "gallery_rows\.kept-.*promotion \(d$((n_promotions + 1))" laptop stack data gallery
 kept=$(ctl n1 volume ls -q | grep '^gallery_rows\.kept-' | sort -V | tail -n 1)
-check "whoever puts them back is told that the files stay" output_matches "rest of gallery's data stays as it is now .*uploads.*swarmctl stack undo gallery d$((n_promotions + 1))" \
+# The node of the earlier uploads is down, so no undo is advised.
+check "whoever puts them back is told that the files stay" output_matches "rest of gallery's data stays as it is now .*uploads.*swarmctl stack data gallery" \
 	not laptop volume adopt gallery_rows --from "$kept" </dev/null
 check "nothing is frozen for good" within 5 nothing_is_frozen
 

@@ -55,6 +55,8 @@ echo "== a restore"
 check "it writes more" write b
 check "the restore names its undo" output_matches "To take this back: swarmctl stack undo shop d1" laptop stack restore shop
 check "it writes to the restored data" write c
+check "whoever puts back only the rows is told of the undo" output_matches "stays as it is now .*uploads.*: swarmctl stack undo shop d1" \
+	not laptop volume adopt shop_rows --from "$(ctl n1 volume ls -q | grep '^shop_rows\.kept')" </dev/null
 check "the undo keeps the release" output_matches "The release stays as it is" undo d1
 check "and returns both the volume and the folder" output_is "1 first a,b" state
 check "an unknown entry is named" output_matches "has no d9, and ends with d2" not undo d9
