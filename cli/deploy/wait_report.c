@@ -149,6 +149,23 @@ static char *next_step_of(const struct condition *c)
 			 : sw_asprintf("swarmctl explain %s", c->service->spec->name);
 }
 
+/* A stack's rollback also takes back the services whose updates have succeeded. */
+static bool would_hide_data(const struct wait_scope *scope, const Pb__Service *failed, const char *step)
+{
+	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
+
+	if (strstr(step, " stack rollback ") == NULL || failed->update == NULL)
+		return false;
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
+		bool is_of_same_deploy = s->stack_id == failed->stack_id && s->update != NULL &&
+					 s->update->started_ms >= failed->update->started_ms;
+
+		if (is_of_same_deploy && update_changes_data(s))
+			return true;
+	}
+	return false;
+}
+
 static const char *describe_step(const Pb__Service *s, const char *step)
 {
 	if (s->prev_spec == NULL)
@@ -167,7 +184,12 @@ static void print_consequences(const struct reporter *out, const struct wait_sco
 		print_what_runs(out, scope, s);
 	if (has_failed_by(p, FINDING_UPDATE_PAUSED) && !scope->has_replaced_data) {
 		step = next_step_of(&p->condition);
-		fprintf(out->err, "To %s, run: %s\n", describe_step(s, step), step);
+		if (would_hide_data(scope, s, step)) {
+			free(step);
+			step = sw_asprintf("swarmctl stack data %s", msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL));
+		}
+		if (!scope->offers_undo || strstr(step, " rollback ") == NULL)
+			fprintf(out->err, "To %s, run: %s\n", describe_step(s, step), step);
 	} else if (s->block != PB__BLOCK__BLOCK_NONE) {
 		step = job_kill_command(s);
 		fprintf(out->err, "To give up that run, run: %s\n", step);

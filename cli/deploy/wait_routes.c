@@ -296,7 +296,8 @@ static void print_way_back(const struct check *c, const Pb__Service *s)
 	const char *stack = msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL);
 	FILE *f = c->waiting->out->err;
 
-	if (c->waiting->has_replaced_data) /* the command knows the way back, if there is one */
+	/* The command knows the way back, if there is one. */
+	if (c->waiting->has_replaced_data || c->scope->offers_undo)
 		return;
 	if (c->scope->terms.is_of_stack && stack != NULL)
 		fprintf(f, "To go back, run: swarmctl stack rollback %s\n", stack);

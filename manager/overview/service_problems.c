@@ -155,12 +155,17 @@ static const Pb__DataChange *find_recent_change(const struct survey *sv, const P
 }
 
 /* A program may refuse the files that it has been given, and no rollback brings its own back. */
-static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__DataChange *change)
+static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s, const Pb__DataChange *change)
 {
 	char *command = history_view_advise_undo(sv->store, change);
 
 	if (command == NULL)
 		return;
+	/* The deploy may have migrated the data, and only the operator knows whether the earlier release can use that. */
+	if (change->n_backups > 0 && strstr(problem->command, " rollback ") != NULL) {
+		problem_add_choice(problem, "To return only the release, and keep the data as it is now", sw_strdup(problem->command));
+		problem_set_next_step(problem, sw_asprintf("swarmctl service logs %s", s->spec->name));
+	}
 	sw_autofree char *label = sw_asprintf(
 		"To return %s to its data%s from before %s, and set later writes aside",
 		change->project, change->new_generation_id != 0 ? " and its release" : "",
@@ -220,7 +225,7 @@ static void advise_after_data_change(const struct survey *sv, Pb__Problem *probl
 	if (has_failed_to_restart)
 		problem_set_next_step(problem,
 				      sw_asprintf("swarmctl service logs %s", s->spec->name));
-	offer_undo(sv, problem, change);
+	offer_undo(sv, problem, s, change);
 }
 
 static void check_service(struct survey *sv, const struct condition *c)

@@ -731,6 +731,13 @@ static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(
 	sw_autofree char *offer = first_choice();
 
 	assert_string_equal(offer, "swarmctl stack undo shop d1");
+	apply("SERVICE shop prev_spec { } update { state: UPDATE_PAUSED is_of_stack: true }");
+	sw_automsg Pb__OverviewReply *paused = status(/* as_leader */ false);
+
+	assert_string_equal(paused->problems[0]->command, "swarmctl service logs shop_db");
+	assert_int_equal(paused->problems[0]->n_choices, 2);
+	assert_string_equal(paused->problems[0]->choices[0]->command,
+			    "swarmctl stack rollback shop");
 	tear_down();
 }
 
