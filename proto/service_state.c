@@ -1,5 +1,6 @@
 #include "proto/service_state.h"
 
+#include "base/assert.h"
 #include "base/str.h"
 #include "proto/compose_rules.h"
 #include "proto/msg.h"
@@ -134,6 +135,16 @@ bool service_update_is_paused(const Pb__Service *s)
 {
 	return update_state_is_either(s, PB__UPDATE_STATE__UPDATE_PAUSED,
 				      PB__UPDATE_STATE__ROLLBACK_PAUSED);
+}
+
+void service_resume_update(Pb__Service *s, int64_t now_ms)
+{
+	SW_ASSERT(service_update_is_paused(s));
+	bool is_rollback = s->update->state == PB__UPDATE_STATE__ROLLBACK_PAUSED;
+
+	s->update->state = is_rollback ? PB__UPDATE_STATE__ROLLBACK_RUNNING : PB__UPDATE_STATE__UPDATE_RUNNING;
+	s->update->started_ms = now_ms;
+	msg_set_str(&s->update->message, is_rollback ? "rollback resumed" : "update resumed");
 }
 
 struct ordered_map_key task_slot_key(const Pb__Task *t)

@@ -27,6 +27,8 @@ bool service_uses_network(const Pb__Service *s, uint64_t network_id);
 bool service_is_updating(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */
 bool service_update_is_paused(const Pb__Service *s);
+/** Lets a paused update or rollback go on. Earlier failures no longer count against it. */
+void service_resume_update(Pb__Service *s, int64_t now_ms);
 /** How long a new task must stay up for its update to count as a success. `c` may be NULL. */
 int64_t update_monitor_ms(const Pb__UpdateConfig *c);
 /**

@@ -259,14 +259,7 @@ static void resume_or_clear_update(Pb__Service *s, int64_t now_ms)
 	switch (state) {
 	case PB__UPDATE_STATE__UPDATE_PAUSED:
 	case PB__UPDATE_STATE__ROLLBACK_PAUSED:
-		s->update->state = state == PB__UPDATE_STATE__UPDATE_PAUSED
-					   ? PB__UPDATE_STATE__UPDATE_RUNNING
-					   : PB__UPDATE_STATE__ROLLBACK_RUNNING;
-		s->update->started_ms = now_ms;
-		msg_set_str(&s->update->message,
-			    s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING
-				    ? "update resumed"
-				    : "rollback resumed");
+		service_resume_update(s, now_ms);
 		return;
 	case PB__UPDATE_STATE__UPDATE_COMPLETED:
 	case PB__UPDATE_STATE__ROLLBACK_COMPLETED:

@@ -54,6 +54,11 @@ static bool has_record(const struct store *s, const char *name)
 	return store_next_volume_copy(s, name, &(struct store_iter){0}) != NULL;
 }
 
+static bool had_files(const Pb__ReplacedData *piece)
+{
+	return *piece->kept != 0 || !piece->was_empty;
+}
+
 static char *find_lost_piece(const struct store *s, const Pb__DataChange *e)
 {
 	for (size_t i = 0; i < e->n_pieces; i++) {
@@ -64,7 +69,7 @@ static char *find_lost_piece(const struct store *s, const Pb__DataChange *e)
 		/* The release before a carry mounts the original again. */
 		bool needs_source = *piece->source != 0 && e->new_generation_id != 0;
 
-		if (store_node(s, piece->node_id) == NULL)
+		if (had_files(piece) && store_node(s, piece->node_id) == NULL)
 			return sw_asprintf("the node that had %s has left the cluster", name);
 		if (*piece->kept != 0 && !is_still_kept(s, e, piece))
 			return sw_asprintf("%s has been put back or deleted", kept);
@@ -90,9 +95,8 @@ static bool has_anything_to_return(const struct store *s, const Pb__DataChange *
 {
 	for (size_t i = 0; i < e->n_pieces; i++) {
 		const Pb__ReplacedData *piece = e->pieces[i];
-		bool had_files = *piece->kept != 0 || !piece->was_empty;
 
-		if (had_files || has_record(s, piece->name))
+		if (had_files(piece) || has_record(s, piece->name))
 			return true;
 	}
 	return false;
@@ -147,7 +151,7 @@ static char *find_passing_obstacle(const struct store_tx *tx, const Pb__DataChan
 		const Pb__VolumeCopy *c = copies_find(tx, piece->kept, piece->node_id);
 		sw_autofree char *kept = member_display_name(piece->kept);
 
-		if (!row_node_is_ready(s, piece->node_id))
+		if (store_node(s, piece->node_id) != NULL && !row_node_is_ready(s, piece->node_id))
 			return sw_asprintf("%s is down", row_node_name(s, piece->node_id));
 		if (c != NULL && copy_firmest_hold(tx, c) != HOLD_NONE)
 			return sw_asprintf("%s is in use", kept);

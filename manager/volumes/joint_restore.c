@@ -12,6 +12,7 @@
 #include "manager/store/held_stacks.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/reconcile.h"
+#include "proto/service_state.h"
 #include "proto/task_state.h"
 
 enum { RECHECK_MS = 100, STOPPING_MAX_MINUTES = 30 };
@@ -140,19 +141,33 @@ static void give_up_all(const struct group_view *v, const struct row_set *parts,
 	}
 }
 
+/* An update may have failed on the data that is set aside, and `status` would go on advising a rollback. */
+static void resume_updates(const struct group_view *v)
+{
+	const Pb__Stack *stack = project_find_deployed(v->tx, v->g->operation->project);
+	struct store_iter it = {0};
+
+	for (const Pb__Service *s; (s = project_next_service(v->tx, stack, &it)) != NULL;)
+		if (service_update_is_paused(s))
+			service_resume_update(store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, s->id), v->now_ms);
+}
+
 static void switch_all(const struct group_view *v, const struct row_set *parts)
 {
-	bool is_restore = group_is_restoring(v->g);
+	bool is_restore = false;
 
 	for (size_t i = 0; i < parts->n; i++) {
 		struct group_view part = view_of(v, parts->items[i]);
 
+		is_restore |= group_is_restoring(part.g);
 		/* It may have been canceled too late. */
 		msg_set_str(&part.g->operation->error, "");
 		operation_switch_primary(&part);
 	}
 	if (is_restore)
 		held_stacks_note_restore(v->tx, v->g->operation->project);
+	if (v->g->operation->undoes != 0)
+		resume_updates(v);
 }
 
 static void stop_and_switch(struct group_view *v, const struct row_set *parts)
@@ -250,10 +265,11 @@ void joint_restore_join(const struct row_set *groups)
 	for (size_t i = 0; i < groups->n; i++) {
 		Pb__GroupOperation *op = groups->items[i]->operation;
 
-		SW_ASSERT(op->n_joint_ids == 0);
+		SW_ASSERT(op->n_joint_ids == 0 || op->id == groups->items[0]->operation->id);
 		op->id = groups->items[0]->operation->id;
+		free(op->joint_ids);
 		op->joint_ids = sw_new_n(uint64_t, groups->n);
-		for (; op->n_joint_ids < groups->n; op->n_joint_ids++)
+		for (op->n_joint_ids = 0; op->n_joint_ids < groups->n; op->n_joint_ids++)
 			op->joint_ids[op->n_joint_ids] = groups->items[op->n_joint_ids]->id;
 	}
 }

@@ -6,7 +6,7 @@
 /** Returns a group of the project's restore or undo that is under way, or NULL after the last one. */
 const Pb__VolumeGroup *joint_restore_next_group(const struct store *s, const char *project,
 						struct store_iter *it);
-/** Makes one operation of those that the groups have begun. The caller saves the groups. */
+/** Makes one operation of those that the groups have begun, also after some were added. The caller saves the groups. */
 void joint_restore_join(const struct row_set *groups);
 /**
  * Call this in the transaction that deploys the release which the operation awaits. From then on, the

@@ -268,8 +268,11 @@ void project_record_replacement(struct store_tx *tx, struct history_change chang
 	piece.image_line = image_line;
 	piece.epoch = next_epoch;
 	piece.lineage = m->lineage;
-	piece.was_empty = held_data_of(node)->is_complete &&
+	bool has_no_files = held_data_of(node)->is_complete &&
 			  !held_data_has_files(held_data_find(node, m->name));
+
+	/* What a removed node had is lost already, and must not keep the other pieces from returning. */
+	piece.was_empty = has_no_files || node == NULL;
 	if (change.kind == PB__DATA_CHANGE_KIND__CHANGE_CARRY)
 		piece.source = m->copy_from;
 	history_add(tx, &change, &piece);

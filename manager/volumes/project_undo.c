@@ -14,6 +14,7 @@
 #include "manager/volumes/project_restore.h"
 #include "manager/volumes/put_back.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/restore_scope.h"
 #include "manager/volumes/undo_release.h"
 #include "proto/backup_snapshot.h"
 #include "proto/task_state.h"
@@ -121,11 +122,12 @@ static int check_sources(const struct undo *u, struct sw_error *err)
 	return 0;
 }
 
-static int check_restore_doubts(const Pb__StackRestoreReply *plan, struct sw_error *err)
+static int check_no_other_user(const struct undo *u, const Pb__VolumeGroup *g, struct sw_error *err)
 {
-	for (size_t i = 0; i < plan->n_coded_doubts; i++)
-		if (sw_streq(plan->coded_doubts[i]->code, "affects-others"))
-			return sw_fail(err, SW_EPRECOND, "%.400s", plan->doubts[i]);
+	for (size_t i = 0; i < g->n_members; i++)
+		if (restore_scope_check_no_other_user(u->tx, g->members[i]->name, u->entry->project,
+						      err) != 0)
+			return err->code;
 	return 0;
 }
 
@@ -157,17 +159,26 @@ static int begin_restore(struct undo *u, struct sw_error *err)
 	request.stack = u->entry->project;
 	request.sources = u->request->sources;
 	request.n_sources = u->request->n_sources;
-	/* With the release that wrote it, or without any, the data keeps its names. */
-	request.brings_release = undo_release_changes(u->reply) || !u->reply->is_deployed;
-	if (check_sources(u, err) != 0 || project_restore_begin(u->tx, &request, plan, err) != 0 ||
-	    check_restore_doubts(plan, err) != 0)
+	/*
+	 * With the release that wrote it, or without any, the data keeps its names. So it does if the
+	 * project was down before the deploy, which may have mounted other data in its places.
+	 */
+	bool was_down = u->entry->generation_id == 0 && *u->entry->release == 0;
+
+	request.brings_release = undo_release_changes(u->reply) || !u->reply->is_deployed || was_down;
+	if (check_sources(u, err) != 0 || project_restore_begin(u->tx, &request, plan, err) != 0)
 		return err->code;
 	const Pb__VolumeGroup *first = row_set_add(&u->groups, u->tx, plan->group_id);
 
-	for (size_t i = 0; i < first->operation->n_joint_ids; i++)
-		add_restored_rows(u,
-				  row_set_add(&u->groups, u->tx, first->operation->joint_ids[i]));
-	return 0;
+	for (size_t i = 0; i < first->operation->n_joint_ids; i++) {
+		const Pb__VolumeGroup *g =
+			row_set_add(&u->groups, u->tx, first->operation->joint_ids[i]);
+
+		if (check_no_other_user(u, g, err) != 0)
+			return err->code;
+		add_restored_rows(u, g);
+	}
+	return put_back_add_unsaved(u->tx, u->entry, &u->groups, u->reply, err);
 }
 
 /* ---- describing ---- */

@@ -21,7 +21,7 @@ struct returning {
 	const Pb__ReplacedData *piece;
 	char *shown;
 	char *kept;       /* NULL if it returns to having no files */
-	bool is_needless; /* it had no files, and does not exist now either */
+	bool is_needless; /* nothing is done for it, as when it had no files, and does not exist now */
 };
 
 struct put_back {
@@ -140,11 +140,21 @@ static int fail_for_missing(const struct put_back *p, const struct returning *x,
 		       node, x->shown, p->entry->project);
 }
 
+static int expect_no_files(const struct put_back *p, struct returning *x, struct sw_error *err)
+{
+	if (find_undo_of(p) != NULL)
+		return fail_for_missing(p, x, err);
+	x->is_needless = !copies_any_is_written(p->tx, x->piece->name);
+	return 0;
+}
+
 static int find_kept(const struct put_back *p, struct returning *x, struct sw_error *err)
 {
 	const Pb__ReplacedData *piece = x->piece;
 	const Pb__Node *n = store_node(p->store, piece->node_id);
 
+	if (n == NULL && piece->was_empty && *piece->kept == 0)
+		return expect_no_files(p, x, err);
 	if (n == NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "the earlier data of %.200s was kept on a node that is no longer in "
@@ -159,10 +169,9 @@ static int find_kept(const struct put_back *p, struct returning *x, struct sw_er
 	if (has_yet_to_put_aside(p, piece))
 		return sw_fail(err, SW_EUNAVAIL, "%s has not put the earlier %.200s aside yet",
 			       row_node_name(p->store, n->id), x->shown);
-	if (!piece->was_empty || *piece->kept != 0 || find_undo_of(p) != NULL)
+	if (!piece->was_empty || *piece->kept != 0)
 		return fail_for_missing(p, x, err);
-	x->is_needless = !copies_any_is_written(p->tx, piece->name);
-	return 0;
+	return expect_no_files(p, x, err);
 }
 
 /* ---- checks ---- */
@@ -184,14 +193,14 @@ static int check_kept_is_free(const struct put_back *p, const struct returning *
 	return 0;
 }
 
-/* A carry has left its original as it was, and the earlier release mounts that again. */
+/* The earlier release mounts a carry's original again. Without a backup, nothing else has its files. */
 static int check_source_is_there(const struct put_back *p, const struct returning *x,
 				 struct sw_error *err)
 {
 	const char *source = x->piece->source;
 	sw_autofree char *shown = member_display_name(source);
 
-	if (*source == 0 || p->entry->new_generation_id == 0)
+	if (*source == 0 || p->entry->new_generation_id == 0 || p->entry->n_backups > 0)
 		return 0;
 	const Pb__VolumeCopy *c = copies_next(p->tx, source, &(struct copy_iter){0});
 
@@ -208,11 +217,8 @@ static int check_source_is_there(const struct put_back *p, const struct returnin
 
 static int check_piece(const struct put_back *p, struct returning *x, struct sw_error *err)
 {
-	sw_autofree char *others =
-		restore_scope_name_others(p->tx, x->piece->name, p->entry->project);
-
-	if (others != NULL)
-		return sw_fail(err, SW_EPRECOND, "%.200s belongs to %.200s too", x->shown, others);
+	if (restore_scope_check_no_other_user(p->tx, x->piece->name, p->entry->project, err) != 0)
+		return err->code;
 	if (find_kept(p, x, err) != 0 || check_source_is_there(p, x, err) != 0)
 		return err->code;
 	return x->kept != NULL ? check_kept_is_free(p, x, err) : 0;
@@ -366,19 +372,26 @@ static int begin_group(const struct put_back *p, Pb__VolumeGroup *g, Pb__StackUn
 	return 0;
 }
 
-int put_back_begin(struct store_tx *tx, const Pb__DataChange *entry, struct row_set *groups,
-		   Pb__StackUndoReply *reply, struct sw_error *err)
+/* ---- the whole ---- */
+
+static struct put_back make_put_back(struct store_tx *tx, const Pb__DataChange *entry)
 {
-	sw_auto(put_back) struct put_back p = {tx, store_tx_get_store(tx), entry,
-					       sw_new_n(struct returning, entry->n_pieces + 1)};
+	struct put_back p = {tx, store_tx_get_store(tx), entry,
+			     sw_new_n(struct returning, entry->n_pieces + 1)};
 
 	for (size_t i = 0; i < entry->n_pieces; i++) {
 		p.items[i].piece = entry->pieces[i];
 		p.items[i].shown = member_display_name(entry->pieces[i]->name);
-		if (check_piece(&p, &p.items[i], err) != 0)
-			return err->code;
 	}
-	if (load_groups(&p, groups, err) != 0)
+	return p;
+}
+
+/* The set may have groups already, whose operations have begun. */
+static int begin_groups(const struct put_back *p, struct row_set *groups, Pb__StackUndoReply *reply, struct sw_error *err)
+{
+	size_t n_begun = groups->n;
+
+	if (load_groups(p, groups, err) != 0)
 		return err->code;
 	if (groups->n == 0)
 		return sw_fail(err, SW_EPRECOND, "it has replaced nothing, and its data is gone");
@@ -386,9 +399,58 @@ int put_back_begin(struct store_tx *tx, const Pb__DataChange *entry, struct row_
 		return sw_fail(err, SW_ETOOBIG,
 			       "an undo can bring back at most %d separate groups of volumes",
 			       PROJECT_GROUPS_MAX);
-	for (size_t i = 0; i < groups->n; i++)
-		if (begin_group(&p, groups->items[i], reply, err) != 0)
+	for (size_t i = n_begun; i < groups->n; i++)
+		if (begin_group(p, groups->items[i], reply, err) != 0)
 			return err->code;
 	joint_restore_join(groups);
 	return 0;
+}
+
+int put_back_begin(struct store_tx *tx, const Pb__DataChange *entry, struct row_set *groups,
+		   Pb__StackUndoReply *reply, struct sw_error *err)
+{
+	sw_auto(put_back) struct put_back p = make_put_back(tx, entry);
+
+	for (struct returning *x = p.items; x < end_of_items(&p); x++)
+		if (check_piece(&p, x, err) != 0)
+			return err->code;
+	return begin_groups(&p, groups, reply, err);
+}
+
+/* ---- beside a restore ---- */
+
+static bool is_restored(const struct put_back *p, const struct returning *x)
+{
+	const Pb__VolumeGroup *g = copies_find_group(p->tx, x->piece->name);
+
+	return g != NULL && group_is_restoring(g) && !group_find_member(g, x->piece->name)->is_spared;
+}
+
+/* A group goes through one kind of operation at a time. */
+static int check_beside_restore(const struct put_back *p, struct returning *x, struct sw_error *err)
+{
+	const Pb__VolumeGroup *g = copies_find_group(p->tx, x->piece->name);
+
+	if (g != NULL && group_is_restoring(g))
+		return sw_fail(err, SW_EPRECOND, "it is used together with data that is restored");
+	return check_piece(p, x, err);
+}
+
+int put_back_add_unsaved(struct store_tx *tx, const Pb__DataChange *entry, struct row_set *groups,
+			 Pb__StackUndoReply *reply, struct sw_error *err)
+{
+	sw_auto(put_back) struct put_back p = make_put_back(tx, entry);
+
+	for (struct returning *x = p.items; x < end_of_items(&p); x++) {
+		x->is_needless = is_restored(&p, x);
+		if (x->is_needless || check_beside_restore(&p, x, err) == 0)
+			continue;
+		if (err->code == SW_EUNAVAIL)
+			return err->code;
+		x->is_needless = true;
+		if (!x->piece->was_empty)
+			msg_add(&reply->doubts, &reply->n_doubts,
+				sw_asprintf("%s stays as it is: %s", x->shown, err->msg));
+	}
+	return begin_groups(&p, groups, reply, err);
 }

@@ -9,3 +9,10 @@
  */
 int put_back_begin(struct store_tx *tx, const Pb__DataChange *entry, struct row_set *groups,
 		   Pb__StackUndoReply *reply, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * The same for an entry with a backup, whose restore has begun for `groups`. A carry may have replaced
+ * data that no service had mounted, and so no backup holds. The earlier release does without that
+ * data, so a piece that can't return gets a doubt in the reply, and is no reason to fail.
+ */
+int put_back_add_unsaved(struct store_tx *tx, const Pb__DataChange *entry, struct row_set *groups,
+			 Pb__StackUndoReply *reply, struct sw_error *err) SW_MUST_CHECK;

@@ -25,6 +25,20 @@ static const char *stack_name(const struct store *s, uint64_t stack_id)
 	return stack != NULL ? ((const Pb__Stack *)stack)->name : NULL;
 }
 
+static void add_users_of(const struct store_tx *tx, const char *member, char ***owners)
+{
+	const struct store *s = store_tx_get_store(tx);
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, member, &it)) != NULL;)
+		for (size_t i = 0; i < c->n_users; i++) {
+			const Pb__Service *user = store_service(s, c->users[i]->service_id);
+
+			if (user != NULL && !user->removing && !user->one_off)
+				add_owner(owners, stack_name(s, user->stack_id));
+		}
+}
+
 /* The stack that declared the member comes first, and then those whose services use it. */
 static void add_owners_of(const struct store_tx *tx, const char *member, char ***owners)
 {
@@ -32,7 +46,6 @@ static void add_owners_of(const struct store_tx *tx, const char *member, char **
 	const char *path = sw_skip_prefix(member, PROJECTS_DIR "/");
 	const Pb__Volume *v =
 		(const Pb__Volume *)store_find_by_name(s, PB__KIND__KIND_VOLUME, member);
-	struct copy_iter it = {0};
 
 	if (path != NULL) {
 		sw_autofree char *stack = sw_strndup(path, strcspn(path, "/"));
@@ -45,25 +58,34 @@ static void add_owners_of(const struct store_tx *tx, const char *member, char **
 		/* The stack is down, and its volume is still its own. */
 		add_owner(owners, msg_kv_get(v->spec->labels, v->spec->n_labels, STACK_LABEL));
 	}
-	for (const Pb__VolumeCopy *c; (c = copies_next(tx, member, &it)) != NULL;)
-		for (size_t i = 0; i < c->n_users; i++) {
-			const Pb__Service *user = store_service(s, c->users[i]->service_id);
-
-			if (user != NULL && !user->removing && !user->one_off)
-				add_owner(owners, stack_name(s, user->stack_id));
-		}
+	add_users_of(tx, member, owners);
 }
 
-char *restore_scope_name_others(const struct store_tx *tx, const char *member, const char *stack)
+static char *name_others(const struct store_tx *tx, const char *member, const char *stack, void (*add)(const struct store_tx *, const char *, char ***))
 {
 	sw_autostrv char **owners = NULL;
 	struct sw_buf others = SW_BUF_INIT(4096);
 
 	add_owner(&owners, stack);
-	add_owners_of(tx, member, &owners);
+	add(tx, member, &owners);
 	for (size_t i = 1; owners[i] != NULL; i++)
 		sw_buf_addf(&others, "%s%s", i > 1 ? " and " : "", owners[i]);
 	return others.len > 0 ? sw_buf_take(&others) : NULL;
+}
+
+char *restore_scope_name_others(const struct store_tx *tx, const char *member, const char *stack)
+{
+	return name_others(tx, member, stack, add_owners_of);
+}
+
+int restore_scope_check_no_other_user(const struct store_tx *tx, const char *member, const char *stack, struct sw_error *err)
+{
+	sw_autofree char *others = name_others(tx, member, stack, add_users_of);
+	sw_autofree char *shown = member_display_name(member);
+
+	if (others != NULL)
+		return sw_fail(err, SW_EPRECOND, "%.200s belongs to %.200s too", shown, others);
+	return 0;
 }
 
 /* Restored managers may know a volume by nothing but its name, which begins with its stack's. */

@@ -4,9 +4,13 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
+#include "manager/volumes/history_view.h"
+#include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
+#include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/held_data.h"
+#include "proto/service_state.h"
 #include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
@@ -249,6 +253,126 @@ static void test_a_neighbor_is_not_affected(void **state)
 	expect_refusal(0, "shop_rows belongs to the stack blog too");
 }
 
+static void test_a_projects_former_name_is_no_neighbor(void **state)
+{
+	(void)state;
+	report_kept();
+	struct store_tx *tx = begin();
+
+	store_tx_create(tx, PB__KIND__KIND_VOLUME,
+			msg_text_read(&pb__volume__descriptor,
+				      "id: 7 spec { name: \"" ROWS "\" labels { key: \"" STACK_LABEL
+				      "\" value: \"former\" } }"));
+	finish(tx);
+	assert_string_equal(undo(0), "");
+}
+
+/* Makes d1 the entry of a deploy whose backup has another volume, mounted at `path`, and asks for its plan. */
+static void plan_beside_backup(const char *path)
+{
+#define ID "0000000000000000000000000000000000000000000000000000000000000000"
+	struct store_tx *tx = begin();
+	Pb__DataChange *e = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE,
+					  history_find(w->store, "shop", 1)->id);
+	sw_automsg Pb__StackUndoRequest *r = msg_text_read(
+		&pb__stack_undo_request__descriptor,
+		"stack: \"shop\" number: 1 sources { members: \"shop_files\" snapshot { target: "
+		"\"vault\" id: \"" ID "\" members: \"shop_files\" "
+		"items { name: \"shop_files\" service: \"shop_db\" slot: 1 path: \"/\" } } }");
+
+	msg_set_str(&r->sources[0]->snapshot->items[0]->path, path);
+	msg_add(&e->backups, &e->n_backups,
+		msg_text_read(&pb__saved_point__descriptor,
+			      "target: \"vault\" snapshot: \"" ID "\""));
+	store_tx_create(
+		tx, PB__KIND__KIND_BACKUP_TARGET,
+		msg_text_read(&pb__backup_target__descriptor,
+			      "id: 8 spec { name: \"vault\" repository: \"s3:x\" node_id: 1 }"));
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->role = PB__NODE_ROLE__MANAGER;
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->spec->role =
+		PB__NODE_ROLE__MANAGER;
+	finish(tx);
+	let_time_pass(6000);
+	plan = msg_new(&pb__stack_undo_reply__descriptor);
+	assert_string_equal(
+		handle_request(w, ctl_tx_for_stack_undo, r, plan) != 0 ? w->err.msg : "", "");
+	assert_int_equal(plan->n_data, 2);
+	assert_int_equal(plan->data[0]->action, PB__UNDO_ACTION__UNDO_RESTORES);
+}
+
+static void test_what_the_backup_lacks_is_put_back_with_it(void **state)
+{
+	(void)state;
+	report_kept();
+	plan_beside_backup("/files");
+	assert_string_equal(plan->data[1]->from, ROWS ".kept-1");
+}
+
+static void test_the_backup_returns_even_if_that_is_gone(void **state)
+{
+	(void)state;
+	report_kept();
+	list_inventory(NULL, "", 0, 0);
+	plan_beside_backup("/files");
+	assert_int_equal(plan->data[1]->action, PB__UNDO_ACTION__UNDO_STAYS);
+	assert_int_equal(plan->n_doubts, 1);
+	assert_non_null(strstr(plan->doubts[0], "shop_rows stays as it is: n1 no longer has"));
+}
+
+/* The backup has the volume that was mounted before `down`, at the place of the one that is now. */
+static void test_a_backup_does_not_return_to_its_successor(void **state)
+{
+	(void)state;
+	report_kept();
+	struct store_tx *tx = begin();
+	Pb__DataChange *e = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE,
+					  history_find(w->store, "shop", 1)->id);
+
+	e->generation_id = 0;
+	msg_set_str(&e->release, "");
+	finish(tx);
+	plan_beside_backup("/data");
+	assert_string_equal(plan->data[0]->name, "shop_files");
+}
+
+static void test_data_of_a_removed_node_keeps_nothing_from_returning(void **state)
+{
+	(void)state;
+	report_kept();
+	struct store_tx *tx = begin();
+	const struct history_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_ADOPT,
+					      group()->operation->id, ""};
+	sw_automsg Pb__GroupMember *lost =
+		msg_text_read(&pb__group_member__descriptor, "name: shop_lost lineage: 5");
+
+	project_record_replacement(tx, change, lost, /* node_id */ 9, /* next_epoch */ 2);
+	finish(tx);
+	assert_int_equal(history_find(w->store, "shop", 1)->n_pieces, 2);
+	sw_autofree char *advice =
+		history_view_advise_undo(w->store, history_find(w->store, "shop", 1));
+
+	assert_string_equal(advice ?: "", "swarmctl stack undo shop d1");
+	assert_string_equal(undo(0), "");
+}
+
+static void test_an_update_that_failed_on_the_replaced_data_goes_on(void **state)
+{
+	(void)state;
+	report_kept();
+	uint64_t id = store_find_by_name(w->store, PB__KIND__KIND_SERVICE, "shop_db")->id;
+	struct store_tx *tx = begin();
+
+	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, id))->update =
+		msg_text_read(&pb__update_status__descriptor, "state: UPDATE_PAUSED");
+	finish(tx);
+	begin_undo();
+	assert_true(service_update_is_paused(store_service(w->store, id)));
+	settle_tasks();
+	let_time_pass(200);
+	assert_int_equal(history_find(w->store, "shop", 0)->undoes, 1);
+	assert_false(service_update_is_paused(store_service(w->store, id)));
+}
+
 static void test_a_node_that_is_down_is_named(void **state)
 {
 	(void)state;
@@ -337,6 +461,12 @@ int main(void)
 		TEST(test_a_lost_report_does_not_lose_the_kept_data),
 		TEST(test_other_data_under_the_name_is_not_put_back),
 		TEST(test_a_neighbor_is_not_affected),
+		TEST(test_a_projects_former_name_is_no_neighbor),
+		TEST(test_what_the_backup_lacks_is_put_back_with_it),
+		TEST(test_the_backup_returns_even_if_that_is_gone),
+		TEST(test_a_backup_does_not_return_to_its_successor),
+		TEST(test_data_of_a_removed_node_keeps_nothing_from_returning),
+		TEST(test_an_update_that_failed_on_the_replaced_data_goes_on),
 		TEST(test_a_node_that_is_down_is_named),
 		TEST(test_a_deploy_voids_the_plan),
 		TEST(test_the_entry_has_the_release_that_the_undo_replaced),
