@@ -6,14 +6,11 @@
 #include "tests/lib/msg_text.h"
 #include "tests/sim/undo_sim.h"
 
-#define MEMBERS  "members: \"shop_rows\" members: \"shop_files\" members: \"shop_jobs\" "
 #define SNAPSHOT "0000000000000000000000000000000000000000000000000000000000000000"
-
-const char *past_sources(void)
-{
-	return "sources { " MEMBERS "snapshot { target: \"offsite\" id: \"" SNAPSHOT "\" " MEMBERS
-	       "} }";
-}
+#define SOURCES(members) \
+	"sources { " members "snapshot { target: \"offsite\" id: \"" SNAPSHOT "\" " members "} }"
+#define ALL_BUT_QUEUE "members: \"shop_rows\" members: \"shop_files\" "
+#define ALL_MEMBERS   ALL_BUT_QUEUE "members: \"shop_jobs\" "
 
 /* ---- commands ---- */
 
@@ -29,16 +26,20 @@ static void add_service(struct sw_buf *b, int service, const char *name, const c
 	sw_buf_add_str(b, "} } } ");
 }
 
+static void add_backup(Pb__DataChange *e)
+{
+	msg_add(&e->backups, &e->n_backups,
+		msg_text_read(&pb__saved_point__descriptor,
+			      "target: \"offsite\" snapshot: \"" SNAPSHOT "\" instant_ms: 1"));
+}
+
 static int note_backup(struct control *c, struct store_tx *tx, const ProtobufCMessage *request,
 		       ProtobufCMessage *reply, struct sw_error *err)
 {
 	const struct history_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY,
 					      .actor = ""};
-	Pb__DataChange *e = history_need_entry(tx, &change);
 
-	msg_add(&e->backups, &e->n_backups,
-		msg_text_read(&pb__saved_point__descriptor,
-			      "target: \"offsite\" snapshot: \"" SNAPSHOT "\" instant_ms: 1"));
+	add_backup(history_need_entry(tx, &change));
 	return ctl_tx_for_stack_apply(c, tx, request, reply, err);
 }
 
@@ -86,7 +87,7 @@ static void back_up(void)
 
 static void begin_restore(void)
 {
-	sw_autofree char *text = sw_asprintf("stack: \"shop\" %s", past_sources());
+	const char *text = "stack: \"shop\" " SOURCES(ALL_MEMBERS);
 	sw_automsg Pb__StackRestoreRequest *r =
 		msg_text_read(&pb__stack_restore_request__descriptor, text);
 	sw_automsg Pb__StackRestoreReply *reply = msg_new(&pb__stack_restore_reply__descriptor);
@@ -101,7 +102,7 @@ static void begin_restore(void)
 
 static void note_snapshot(struct before *b)
 {
-	b->has_backup = true;
+	b->sources = SOURCES(ALL_MEMBERS);
 	for (int v = 0; v < N_VOLUMES; v++)
 		b->writes[v] = w.snapshot.data[v].write;
 }
@@ -143,6 +144,20 @@ static void restore_and_migrate(struct before *b)
 	deploy(ctl_tx_for_stack_apply, 2);
 }
 
+/* The nodes' model has no carries. So a restore makes the kept data, and its entry gets the backup. */
+static void migrate_and_carry(struct before *b)
+{
+	restore_and_migrate(b);
+	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
+
+	add_backup(store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE,
+				 history_find(sim.store, "shop", 1)->id));
+	REQUIRE(managers_commit(tx) == 0);
+	b->sources = SOURCES(ALL_BUT_QUEUE);
+	b->writes[DB] = w.snapshot.data[DB].write;
+	b->writes[WEB] = w.snapshot.data[WEB].write;
+}
+
 static bool has_switched(void)
 {
 	return w.has_switched;
@@ -171,11 +186,12 @@ const char *past_make(uint64_t seed, struct before *ret)
 		const char *description;
 		void (*make)(struct before *b);
 	} kinds[] = {
-		{"a restore while a node was down", restore_without_a_node},
+		{"a deploy that replaced data which its backup lacks", migrate_and_carry},
 		{"a deploy", migrate},
 		{"a one-off command", run_one_off},
 		{"a restore over an empty volume", restore_over_empty_queue},
 		{"a restore that a deploy has followed", restore_and_migrate},
+		{"a restore while a node was down", restore_without_a_node},
 	};
 
 	deploy(ctl_tx_for_stack_apply, 1);

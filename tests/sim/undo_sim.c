@@ -109,9 +109,8 @@ static void send_inventory(const struct node *n)
 
 static void begin_undo(void)
 {
-	sw_autofree char *text =
-		sw_asprintf("stack: \"shop\" number: %" PRIu64 " %s", undo.wanted.number,
-			    undo.wanted.has_backup ? past_sources() : "");
+	sw_autofree char *text = sw_asprintf("stack: \"shop\" number: %" PRIu64 " %s",
+					     undo.wanted.number, undo.wanted.sources ?: "");
 	sw_automsg Pb__StackUndoRequest *r =
 		msg_text_read(&pb__stack_undo_request__descriptor, text);
 	sw_automsg Pb__StackUndoReply *plan = msg_new(&pb__stack_undo_reply__descriptor);

@@ -8,7 +8,7 @@
 struct before {
 	uint64_t number; /* of the entry */
 	unsigned release;
-	bool has_backup;
+	const char *sources;        /* the text of that field for an undo's request, or NULL */
 	unsigned writes[N_VOLUMES]; /* the last one of each volume; 0 if it had no files */
 };
 
@@ -27,5 +27,3 @@ unsigned find_kept_write(int volume);
 /* undo_pasts.c */
 /** Deploys the project's first release, and then makes an entry of the seed's kind. Returns its description. */
 const char *past_make(uint64_t seed, struct before *ret);
-/** Returns the text of a request's `sources`, for the snapshot in `w`. */
-const char *past_sources(void);
