@@ -26,13 +26,14 @@ class History:
             entry.has_lost_generations |= not now.release_of(entry.project)
 
     def read_new(self, projects: set[str], before: Moment, after: Moment, is_deploy: bool,
-                 new_snapshots: list[Snapshot]) -> list[Entry]:
+                 new_snapshots: list[Snapshot], is_one_off: bool = False) -> list[Entry]:
         """Returns the entries that a command has made."""
         new = [Entry(project, number, before, is_deploy) for project in sorted(projects)
                for number in self.read_numbers(project) if not self.find(project, number)]
         for entry in new:
             entry.backups = [s for s in new_snapshots if is_deploy and s.project == entry.project and s.is_whole][-1:]
-            entry.note_new_data(after)
+            if not is_one_off:  # what that writes is no replacement
+                entry.note_new_data(after)
             self.site.lab.log(f"the history has gained {entry}")
         self.entries += new
         self.latest = new or self.latest

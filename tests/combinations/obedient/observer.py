@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from lab import polls
 
-from .facts import Files, Finding, Mount, Snapshot
+from .facts import Files, Finding, Mount, Snapshot, rows
 from .history import History
 from .programs import find_running, list_files, read_disks, read_identities
 from .project import SERVICES, Project
@@ -99,6 +99,13 @@ class Observer:
                 return
             self.writes.acknowledge(place, [row])
             self.site.lab.log(f"{service} has written {row} to {place}")
+
+    def wait_until_folder_is_known(self) -> None:
+        """A node notices the first write to a sent folder only at its next scan, and a person is not that quick."""
+        for name in (name for name in self.mounts() if ":./" in name and rows(read_disks(self.site.lab).get(name, frozenset()))):
+            for elapsed in polls(lambda: "the folder"):
+                if elapsed > 3 or name in self.site.query("volume", "ls", "--format", "{{.Name}}").split():
+                    break
 
     # ---- copies ----
 

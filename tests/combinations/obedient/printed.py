@@ -56,6 +56,11 @@ def find_way_back(text: str) -> list[str] | None:
     return as_arguments(match[1]) if match else None
 
 
+def find_offered_undos(text: str) -> list[list[str]]:
+    """Finds the undos that `stack data` lists beside kept data. They answer no problem, so they are no choices."""
+    return list(filter(None, map(as_arguments, re.findall(r"^To put back all .*: (swarmctl .*)", text, re.MULTILINE))))
+
+
 def find_entries(history: str) -> list[int]:
     """Returns the numbers in the column DATA of `stack history`, in ascending order."""
     return sorted(map(int, re.findall(r"^\d* +d(\d+) ", history, re.MULTILINE)))
@@ -73,7 +78,8 @@ def find_latest_origin(text: str) -> str | None:
 
 def find_choices(text: str) -> list[list[str]]:
     """Finds the commands of the first run of lines "To LABEL: COMMAND", which exclude each other."""
-    block = re.search(r"^ *To (?!go back, run|take this back|[^:\n]*, run)[^:\n]+: +swarmctl .*(\n *To .*)*", text, re.MULTILINE)
+    label = r"(?:roll back, run|undo, run|(?!take this back|put back all|[^:\n]*, run)[^:\n]+)"
+    block = re.search(rf"^ *To {label}: +swarmctl .*(\n *To .*)*", text, re.MULTILINE)
     return list(filter(None, map(as_arguments, re.findall(r": +(swarmctl .*)", block[0])))) if block else []
 
 

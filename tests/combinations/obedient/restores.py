@@ -65,6 +65,9 @@ def judge_choice(restore: Restore, name: str, chosen: Snapshot | None) -> Iterat
     whole = newest(s for s in pool if s.project == (project or name.partition(":")[0]) and s.is_whole and not s.has_failure)
     if chosen is None and whole and name in whole.untouched and not restore.snapshot:
         return
+    # The release that comes back mounts other data in its place.
+    if chosen is None and restore.with_release and mount is None and whole and name not in whole.members:
+        return
     rival = newest(choice for other in {s.project for s in pool} - {project}
                    for choice in list_right_choices(name, None, [s for s in pool if s.project == other]))
     if rival and all(rival.rank > choice.rank for choice in right):

@@ -262,6 +262,10 @@ class Advice(unittest.TestCase):
         self.assertEqual(printed.find_way_back(text), ["stack", "undo", "shop", "d8"])
         self.assertEqual(printed.find_choices(text) + printed.find_next_steps(text), [])
 
+    def test_a_rollback_and_an_undo_exclude_each_other(self) -> None:
+        text = "To roll back, run: swarmctl stack rollback shop\nTo undo, run: swarmctl stack undo shop d7\n"
+        self.assertEqual(printed.find_choices(text), [["stack", "rollback", "shop"], ["stack", "undo", "shop", "d7"]])
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -49,6 +49,7 @@ class Entry:
     backups: list[Snapshot] = field(default_factory=list)  # those that a deploy has made first
     replaced: set[str] = field(default_factory=set)
     spent: set[str] = field(default_factory=set)  # of those, the ones whose kept data has been deleted or put back
+    is_undone: bool = False
     has_lost_generations: bool = False  # by a `down`
     has_lost_nodes: bool = False
 
@@ -94,8 +95,8 @@ def find_missing_piece(undo: Undo) -> str | None:
     entry, project = undo.entry, undo.entry.project
     names = entry.replaced | entry.saved()
     earlier, present = entry.before.release_of(project), undo.before.release_of(project)
-    if entry.spent - entry.saved():
-        return "kept data is gone"
+    if (entry.spent or entry.is_undone) and not entry.backups:
+        return "its kept data has been deleted or put back"
     if entry.has_lost_nodes and not entry.backups:
         return "its nodes are gone"
     if any(snapshot not in undo.snapshots for snapshot in entry.backups):
@@ -133,6 +134,8 @@ def list_right_files(undo: Undo, name: str) -> list[Files]:
     earlier, present = entry.before.files(name), undo.before.files(name)
     if name in entry.saved():
         return [earlier]
+    if name in entry.spent and entry.backups:  # the earlier release does not mount it, and can return without it
+        return [present]
     if name in entry.replaced:
         # The earlier release does not mount what a deploy has filled, so nobody needs that to be emptied.
         is_out_of_sight = entry.is_deploy and not earlier and name not in undo.after.mounts()

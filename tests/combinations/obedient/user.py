@@ -15,6 +15,7 @@ from .project import Project
 from .restores import Restore, judge_restore
 from .site import Outcome, Site
 from .undos import Moment, Undo, judge_deploy, judge_undo
+from .writes import list_refused
 
 ROUNDS_OF_ADVICE = 3
 
@@ -56,13 +57,15 @@ class User:
         return has_switched and ("non-zero exit" in text or self.observer.is_any_failing())
 
     def run(self, *words: str, role: str = "own", at: float | None = None, declines: bool = False) -> Outcome:
-        """The role is "own", "next step" or "choice"."""
+        """The role is "own", "next step", "choice" or "offer"."""
         args, observer, is_advised = list(words), self.observer, role == "next step"
         is_init, is_restore = args[0] == "init", args[0] == "init" or args[:2] == ["stack", "restore"]
         reads_file = args[0] == "up" or args[:2] == ["compose", "run"]
         is_undo = args[:2] == ["stack", "undo"]
         self.note(("" if role == "own" else f"{role}: ") + ("init --from-target" if is_init else shlex.join(args)))
         self.save_file()
+        if is_undo:
+            observer.wait_until_folder_is_known()
         if (is_restore and not is_init) or is_undo:
             self.site.wait_until_target_rests(0.3)
             observer.check_copies()
@@ -70,7 +73,7 @@ class User:
         start = Moment() if is_init else observer.capture()
         if not is_init:
             observer.history.look(start)
-        outcome = self.site.run(args, lambda question: "n" if declines else self.answer(question, role != "own"),
+        outcome = self.site.run(args, lambda question: "n" if declines else self.answer(question, role != "own" or is_undo),
                                 self.is_futile, "n1" if is_init else None)
         if is_init and printed.find_latest_origin(outcome.text):
             return outcome
@@ -90,9 +93,11 @@ class User:
         if is_undo:
             self.judge_undo(args, outcome, start, live, declines)
         # Without a terminal, --yes is how the user confirms a choice.
-        if role == "choice" and outcome.status != 0 and re.search("add --yes|--yes skips", outcome.text) and "--yes" not in args:
+        if role == "choice" and outcome.status != 0 and re.search("add --yes|--yes skips|undo --yes", outcome.text) and "--yes" not in args:
             return self.run(*words, "--yes", role=role, at=at)
-        if role != "own" and outcome.status != 0:
+        # Only the target knows whether it has the release of a generation that `down` has deleted.
+        is_unknowable = role == "offer" and "does not have the release" in outcome.text
+        if role != "own" and outcome.status != 0 and not is_unknowable:
             observer.report([Finding(3, f"swarmctl {shlex.join(args)} exited with {outcome.status}")])
         if is_restore:
             self.judge_restore(Restore(
@@ -129,7 +134,9 @@ class User:
         projects = {file.name for file in observer.releases}
         new_snapshots = [s for s in self.site.repository.snapshots() if s not in observer.snapshots]
         end = observer.capture()
-        entries = observer.history.read_new(projects, start, end, is_deploy, new_snapshots)
+        entries = observer.history.read_new(projects, start, end, is_deploy, new_snapshots, args[0] == "compose")
+        for snapshot in (snapshot for entry in entries for snapshot in entry.backups):
+            observer.writers |= {(snapshot.id, name): mount.version for name, mount in start.mounts().items()}
         if args[0] == "up" and "--no-backup" not in args:
             observer.report(judge_deploy(start, end, self.file, entries))
 
@@ -149,14 +156,28 @@ class User:
                 break
         for made in new:
             made.note_new_data(undo.after)
-        observer.undos[("undone" if new else "refused" if undo.is_confirmed and not undo.is_dry_run else "described")] += 1
+            entry.is_undone = True
+        is_wanted = undo.is_confirmed and not undo.is_dry_run
+        observer.undos["undone" if new else "refused" if is_wanted else "described"] += 1
         observer.report(findings)
+
+    def rule_out_rollback(self, choices: list[list[str]]) -> list[list[str]]:
+        """Swarm says that only the undo returns the data, and the user knows whether the deploy has migrated it."""
+        disks = read_disks(self.site.lab)
+        for args in (args for args in choices if args[:2] == ["stack", "undo"]):
+            entry = self.observer.history.find(args[2], int(args[3].removeprefix("d")))
+            if entry and entry.backups and list_refused(entry.before.mounts(), disks):
+                return [other for other in choices if "rollback" not in other]
+        return choices
 
     def follow(self, text: str, depth: int = 0) -> None:
         """Runs the next steps that a command has printed, one of its choices, and what those print in turn."""
         # Each rollback leaves the other set of data behind. Whoever has chosen one does not go back and forth.
         has_returned = "choice: stack rollback" in self.observer.steps[-1]
         choices = [args for args in printed.find_choices(text) if not (has_returned and "rollback" in args)]
+        choices = self.rule_out_rollback(choices)
+        if offers := printed.find_offered_undos(text):
+            self.run(*offers[len(self.observer.steps) % len(offers)], "--dry-run", role="offer")
         commands = [(args, "next step") for args in printed.find_next_steps(text)]
         for args, role in commands + ([(self.random.choice(choices), "choice")] if choices else []):
             outcome = self.run(*args, role=role)
@@ -191,5 +212,5 @@ class User:
         has_backup = bool(re.search(r"^[0-9a-f]{8} ", text, re.MULTILINE))
         commands = [printed.as_arguments(choice["Command"]) for choice in choices
                     if has_backup or "if it has a backup" not in choice["Label"]]
-        if not printed.find_choices(text) and (runnable := list(filter(None, commands))):
+        if not printed.find_choices(text) and (runnable := self.rule_out_rollback(list(filter(None, commands)))):
             self.follow(self.run(*self.random.choice(runnable), role="choice").text, 1)
