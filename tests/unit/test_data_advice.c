@@ -89,8 +89,8 @@ static void apply(struct store_tx *owned_tx)
 static void record_restore(const char *name)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
-	const struct history_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE, 1,
-					      "ann"};
+	const struct history_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE,
+					      (uint64_t)w->now_ms, "ann"};
 	Pb__ReplacedData piece = PB__REPLACED_DATA__INIT;
 
 	piece.name = (char *)name;
