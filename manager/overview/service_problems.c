@@ -116,6 +116,19 @@ static const char *describe_closest_fit(struct survey *sv, const Pb__Task *t)
 	return free_entry->text;
 }
 
+/* An update that was resumed has a later start than the others of its deploy. */
+static int64_t find_start_of_deploy(const struct store *store, const Pb__Service *s)
+{
+	const Pb__Stack *stack = store_stack(store, s->stack_id);
+	struct store_iter it = {0};
+
+	for (const Pb__StackGeneration *g;
+	     stack != NULL && (g = store_next_generation(store, stack->id, &it)) != NULL;)
+		if (g->generation == stack->generation && g->created_ms < s->update->started_ms)
+			return g->created_ms;
+	return s->update->started_ms;
+}
+
 /* A stack's rollback also takes back the services whose updates have succeeded. */
 static bool deploy_has_changed_data(const struct store *store, const Pb__Service *failed)
 {
@@ -123,10 +136,11 @@ static bool deploy_has_changed_data(const struct store *store, const Pb__Service
 
 	if (failed->update == NULL)
 		return false;
+	int64_t start_ms = find_start_of_deploy(store, failed);
+
 	for (const Pb__Service *s;
 	     (s = store_next_stack_service(store, failed->stack_id, &it)) != NULL;) {
-		bool is_of_same_deploy =
-			s->update != NULL && s->update->started_ms >= failed->update->started_ms;
+		bool is_of_same_deploy = s->update != NULL && s->update->started_ms >= start_ms;
 
 		if (is_of_same_deploy && update_changes_data(s))
 			return true;
@@ -155,7 +169,8 @@ static const Pb__DataChange *find_recent_change(const struct survey *sv, const P
 }
 
 /* A program may refuse the files that it has been given, and no rollback brings its own back. */
-static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s, const Pb__DataChange *change)
+static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s,
+		       const Pb__DataChange *change)
 {
 	char *command = history_view_advise_undo(sv->store, change);
 
@@ -163,8 +178,11 @@ static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__
 		return;
 	/* The deploy may have migrated the data, and only the operator knows whether the earlier release can use that. */
 	if (change->n_backups > 0 && strstr(problem->command, " rollback ") != NULL) {
-		problem_add_choice(problem, "To return only the release, and keep the data as it is now", sw_strdup(problem->command));
-		problem_set_next_step(problem, sw_asprintf("swarmctl service logs %s", s->spec->name));
+		problem_add_choice(problem,
+				   "To return only the release, and keep the data as it is now",
+				   sw_strdup(problem->command));
+		problem_set_next_step(problem,
+				      sw_asprintf("swarmctl service logs %s", s->spec->name));
 	}
 	sw_autofree char *label = sw_asprintf(
 		"To return %s to its data%s from before %s, and set later writes aside",

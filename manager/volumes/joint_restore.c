@@ -149,7 +149,8 @@ static void resume_updates(const struct group_view *v)
 
 	for (const Pb__Service *s; (s = project_next_service(v->tx, stack, &it)) != NULL;)
 		if (service_update_is_paused(s))
-			service_resume_update(store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, s->id), v->now_ms);
+			service_resume_update(store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, s->id),
+					      v->now_ms);
 }
 
 static void switch_all(const struct group_view *v, const struct row_set *parts)
@@ -166,7 +167,7 @@ static void switch_all(const struct group_view *v, const struct row_set *parts)
 	}
 	if (is_restore)
 		held_stacks_note_restore(v->tx, v->g->operation->project);
-	if (v->g->operation->undoes != 0)
+	if (is_restore || v->g->operation->undoes != 0)
 		resume_updates(v);
 }
 

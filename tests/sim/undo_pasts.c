@@ -3,6 +3,7 @@
 #include "base/str.h"
 #include "manager/data/history.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/undo_sim.h"
 
@@ -137,10 +138,17 @@ static void restore_over_empty_queue(struct before *b)
 	w.is_silent[QUEUE] = false;
 }
 
+/* The restore follows an update that has failed on the data, and lets that go on. */
 static void restore_and_migrate(struct before *b)
 {
+	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
+
+	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, DB + 1))->update->state =
+		PB__UPDATE_STATE__UPDATE_PAUSED;
+	REQUIRE(managers_commit(tx) == 0);
 	begin_restore();
 	note_kept_data(b);
+	REQUIRE(!service_update_is_paused(store_service(sim.store, DB + 1)));
 	deploy(ctl_tx_for_stack_apply, 2);
 }
 

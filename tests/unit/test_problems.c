@@ -657,6 +657,22 @@ static void a_rollback_that_would_hide_data_is_no_next_step(void **state)
 	tear_down();
 }
 
+static void a_resumed_update_still_belongs_to_its_deploy(void **state)
+{
+	(void)state;
+	set_up("6");
+	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { }");
+	apply_owned(sw_asprintf("SERVICE other stack_id: shop prev_spec { task { container { } } } "
+				"spec { name: shop_other task { container { mounts { type: "
+				"MOUNT_VOLUME source: shop_new target: \"/new\" } } } } "
+				"update { state: UPDATE_COMPLETED started_ms: %lld };"
+				"SERVICE shop prev_spec { } update { state: UPDATE_PAUSED "
+				"is_of_stack: true started_ms: %lld }",
+				(long long)w->now_ms, (long long)w->now_ms + 1000));
+	expect_listed("update-paused", "", "swarmctl stack data shop");
+	tear_down();
+}
+
 static void a_restore_is_the_next_step_only_while_no_copy_can_be_reached(void **state)
 {
 	(void)state;
@@ -807,6 +823,7 @@ int main(void)
 		cmocka_unit_test(a_late_backup_follows_the_state_of_its_node),
 		cmocka_unit_test(an_update_that_has_lost_its_old_task_is_an_outage_within_seconds),
 		cmocka_unit_test(a_rollback_that_would_hide_data_is_no_next_step),
+		cmocka_unit_test(a_resumed_update_still_belongs_to_its_deploy),
 		cmocka_unit_test(a_restore_is_the_next_step_only_while_no_copy_can_be_reached),
 		cmocka_unit_test(a_service_that_fails_after_a_restore_is_offered_its_earlier_files),
 		cmocka_unit_test(

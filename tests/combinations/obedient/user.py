@@ -93,7 +93,8 @@ class User:
         if is_undo:
             self.judge_undo(args, outcome, start, live, declines)
         # Without a terminal, --yes is how the user confirms a choice.
-        if role == "choice" and outcome.status != 0 and re.search("add --yes|--yes skips|undo --yes", outcome.text) and "--yes" not in args:
+        wants_yes = re.search("add --yes|--yes skips|undo --yes", outcome.text) and "--yes" not in args
+        if role == "choice" and outcome.status != 0 and wants_yes:
             return self.run(*words, "--yes", role=role, at=at)
         # Only the target knows whether it has the release of a generation that `down` has deleted.
         is_unknowable = role == "offer" and "does not have the release" in outcome.text
