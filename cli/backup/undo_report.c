@@ -61,7 +61,7 @@ static char *describe_return(const struct undo *u, const Pb__UndoneData *row)
 	if (row->action == PB__UNDO_ACTION__UNDO_STAYS)
 		return sw_strdup("stays as it is");
 	if (row->action == PB__UNDO_ACTION__UNDO_EMPTIES)
-		return sw_strdup(*row->name == '/' ? "only what the project sends" : "empty");
+		return sw_strdup(*row->name == '/' ? "as in the project's folder" : "empty");
 	if (row->action == PB__UNDO_ACTION__UNDO_RESTORES)
 		return sw_asprintf("backup %.8s%s%s", row->from, changes_node ? " on " : "",
 				   changes_node ? row->from_node : "");

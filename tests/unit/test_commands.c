@@ -352,8 +352,7 @@ static const char *const optional_calls[] = {
 	"run: ServiceRemove",
 	"stack promote: StackHistory", /* it only says how to go back */
 	"volume carry: StackHistory",
-	"stack undo: Volumes",       /* the table then says that a size is unknown */
-	"stack undo: StackRollback", /* the operation shows that it was applied all the same */
+	"stack undo: Volumes",          /* the table then says that a size is unknown */
 	"stack rollback: ImageResolve", /* these three find facts, which may stay unknown */
 	"stack rollback: ProjectPut",
 	"stack rollback: Volumes",
