@@ -176,8 +176,10 @@ static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__
 
 	if (command == NULL)
 		return;
-	/* The deploy may have migrated the data, and only the operator knows whether the earlier release can use that. */
-	if (change->n_backups > 0 && strstr(problem->command, " rollback ") != NULL) {
+	/* The present release may have migrated the data, or have come with data of its own. */
+	bool has_new_release = change->n_backups > 0 || change->new_generation_id != 0;
+
+	if (has_new_release && strstr(problem->command, " rollback ") != NULL) {
 		problem_add_choice(problem,
 				   "To return only the release, and keep the data as it is now",
 				   sw_strdup(problem->command));

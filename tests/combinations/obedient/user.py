@@ -163,11 +163,11 @@ class User:
         observer.report(findings)
 
     def rule_out_rollback(self, choices: list[list[str]]) -> list[list[str]]:
-        """Swarm says that only the undo returns the data, and the user knows whether the deploy has migrated it."""
+        """Swarm says that only the undo returns the data, and the user knows whether the earlier release can use it."""
         disks = read_disks(self.site.lab)
         for args in (args for args in choices if args[:2] == ["stack", "undo"]):
             entry = self.observer.history.find(args[2], int(args[3].removeprefix("d")))
-            if entry and entry.backups and list_refused(entry.before.mounts(), disks):
+            if entry and list_refused(entry.before.mounts(), disks):
                 return [other for other in choices if "rollback" not in other]
         return choices
 
