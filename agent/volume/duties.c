@@ -587,8 +587,10 @@ void duties_start(struct duties *d)
 		sw_automsg Pb__VolumeDuty *saved = msg_new(&pb__volume_duty__descriptor);
 
 		saved->group = copies_read_message(path, &pb__volume_group__descriptor);
-		if (is_valid(saved))
-			set_duty(d, saved);
+		if (!is_valid(saved))
+			continue;
+		plan_distrust_saved(saved->group);
+		set_duty(d, saved);
 	}
 	if (dir != NULL)
 		closedir(dir);

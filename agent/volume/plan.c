@@ -156,6 +156,17 @@ enum plan_step plan_next_step(const Pb__VolumeGroup *g, const Pb__GroupMember *m
 		       : PLAN_DONE;
 }
 
+static bool is_in_joint_restore(const Pb__VolumeGroup *g)
+{
+	return group_is_restoring(g) && g->operation->n_joint_ids > 0;
+}
+
+void plan_distrust_saved(Pb__VolumeGroup *g)
+{
+	if (is_in_joint_restore(g) && g->operation->stopped_ms == 0)
+		g->operation->stopped_ms = 1;
+}
+
 enum plan_access plan_access(const Pb__VolumeGroup *g, const Pb__GroupMember *m, uint64_t node_id)
 {
 	if (g->state == PB__GROUP_STATE__GROUP_CLOSING || m->origin == PB__ORIGIN__ORIGIN_NONE)
@@ -164,6 +175,9 @@ enum plan_access plan_access(const Pb__VolumeGroup *g, const Pb__GroupMember *m,
 		return ACCESS_ELSEWHERE;
 	/* The target of an adoption counts as settled whatever its disk holds. */
 	if (g->state == PB__GROUP_STATE__GROUP_PROMOTING && g->operation->is_adoption)
+		return ACCESS_MOVING;
+	/* The services are held, so a task that wants to start is meant for the restored data. */
+	if (is_in_joint_restore(g) && g->operation->stopped_ms != 0)
 		return ACCESS_MOVING;
 	if (g->newer != NULL)
 		return ACCESS_IN_DOUBT;

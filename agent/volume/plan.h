@@ -67,3 +67,8 @@ enum plan_access {
 
 /** Whether a container that mounts the member may start on the node. */
 enum plan_access plan_access(const Pb__VolumeGroup *g, const Pb__GroupMember *m, uint64_t node_id);
+/**
+ * Call this for a group that a restarted agent has read from its disk. A project's restore may have
+ * switched since, and the tasks' records be newer. So none may start until a manager sends the group.
+ */
+void plan_distrust_saved(Pb__VolumeGroup *g);

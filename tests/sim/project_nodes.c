@@ -352,6 +352,8 @@ void node_restart_agent(struct node *n, int ticks)
 		s->outcome = (Pb__GroupBackup)PB__GROUP_BACKUP__INIT;
 		set_group(n, s, NULL);
 		set_group(n, s, s->saved);
+		if (s->group != NULL)
+			plan_distrust_saved(s->group);
 	}
 }
 
