@@ -124,12 +124,12 @@ int undo_prepare(struct undo *u, struct sw_error *err)
 		return err->code;
 	/* The last entry may be another by the next call. */
 	u->number = u->request->number = u->plan->entry->number;
+	if (u->plan->operation_id == 0 && add_sources(u, err) != 0)
+		return err->code;
 	if (u->plan->operation_id != 0) {
 		fprintf(u->out->out, "d%" PRIu64 " is being undone already.\n", u->number);
 		return 0;
 	}
-	if (add_sources(u, err) != 0)
-		return err->code;
 	if (changes_release(u) && undo_release_prepare(u, &deploy, err) != 0)
 		return sw_wrap(err, "can't undo d%" PRIu64, u->number);
 	undo_report_print(u, deploy);
@@ -147,6 +147,9 @@ int undo_run(struct undo *u, struct sw_error *err)
 	u->request->confirmed_key = u->plan->key;
 	if (u->plan->operation_id == 0 && call_leader(u, err) != 0)
 		return err->code;
+	if (!u->out->is_quiet)
+		fprintf(reporter_progress(u->out),
+			"The undo has begun. If this command is interrupted, run it again\n");
 	sw_auto(joint_follow) struct joint_follow f = {
 		.client = u->client,
 		.out = u->out,

@@ -27,18 +27,20 @@ static int read_number(struct cli *cli, uint64_t *ret, struct sw_error *err)
 	const struct question question = {ASK_UNDO};
 	uint64_t misplaced;
 
-	if (cli->n_args > 1 && !parse_entry(cli->args[1], ret))
+	bool has_entry = cli->n_args > 1 && parse_entry(cli->args[1], ret);
+
+	if (!has_entry && parse_entry(stack, &misplaced))
+		return sw_fail(err, SW_EINVAL,
+			       "name the stack before the entry: swarmctl stack undo %s %s",
+			       cli->n_args > 1 ? cli->args[1] : "STACK", stack);
+	if (!has_entry && cli->n_args > 1)
 		return sw_fail(err, SW_EINVAL,
 			       "%.40s: expected an entry such as d7, from \"swarmctl stack history "
 			       "--all %s\". To return to a generation without its data, use "
 			       "\"swarmctl stack rollback\"",
 			       cli->args[1], stack);
-	if (cli->n_args > 1)
+	if (has_entry)
 		return 0;
-	if (parse_entry(stack, &misplaced))
-		return sw_fail(err, SW_EINVAL,
-			       "name the stack before the entry: swarmctl stack undo STACK %s",
-			       stack);
 	if (cli_flag_is_on(cli, "dry-run") || question_will_be_asked(cli_reporter(cli), &question))
 		return 0;
 	return sw_fail(

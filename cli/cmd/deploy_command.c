@@ -261,6 +261,7 @@ static void note_entry(struct deploy *d, struct waiting *waiting)
 	way_back_print_entry(d->out, d->reply->data_change);
 	msg_cleanup(&waiting->data_change);
 	waiting->data_change = msg_clone_of(Pb__DataChange, d->reply->data_change);
+	waiting->first_bad_change = d->reply->first_bad_change;
 	waiting->is_scoped = d->facts.project != NULL && d->facts.project->is_scoped;
 }
 

@@ -37,7 +37,7 @@ int backup_first_take(struct review *r, const char *stack, const Pb__RiskReport 
 		.out = r->out,
 		.stack = stack,
 		.target = report->backup_target,
-		.is_before_deploy = true,
+		.asked_by = report,
 		.deadline_ms = timeout_ms != 0 ? sw_mono_ms() + timeout_ms : 0,
 		.line.is_quiet = r->out->is_quiet,
 	};

@@ -56,7 +56,11 @@ int backing_up_begin(struct backing_up *b, struct sw_error *err)
 
 	request.stack = (char *)b->stack;
 	request.target = (char *)(b->target ?: "");
-	request.is_before_deploy = b->is_before_deploy;
+	if (b->asked_by != NULL) {
+		request.is_before_deploy = true;
+		request.returning_data = b->asked_by->returning_data;
+		request.n_returning_data = b->asked_by->n_returning_data;
+	}
 	while ((rc = client_call(b->client, METHOD_StackBackup, &request.base, &b->started, err)) ==
 		       SW_EEXIST &&
 	       sw_mono_ms() < deadline_ms) {

@@ -11,9 +11,9 @@ struct backing_up {
 	struct client *client;
 	const struct reporter *out;
 	const char *stack;
-	const char *target; /* or NULL */
-	bool is_before_deploy;
-	uint64_t deadline_ms; /* on the monotonic clock, or 0 */
+	const char *target;             /* or NULL */
+	const Pb__RiskReport *asked_by; /* of the deploy that waits for this backup, or NULL */
+	uint64_t deadline_ms;           /* on the monotonic clock, or 0 */
 	/* If set, this is called for each snapshot that has been written. `saved` names its data. */
 	void (*on_snapshot)(const Pb__BackupResult *outcome, const char *saved);
 	struct progress_line line;

@@ -114,6 +114,13 @@ void way_back_print_choices(const struct waiting *waiting)
 			"An undo returns the data to the backup from before this %s, and sets the "
 			"later writes aside.\n",
 			*e->one_off != 0 ? "run" : "deploy");
+	uint64_t number = waiting->first_bad_change ?: e->number;
+
+	if (number != e->number)
+		fprintf(f,
+			"The release before this one has failed too, so the undo is that of "
+			"d%" PRIu64 ", the first of the failed deploys.\n",
+			number);
 	fprintf(f, "To undo, %s: swarmctl stack undo %s d%" PRIu64 "\n",
-		waiting->is_scoped ? "a full operator can run" : "run", e->project, e->number);
+		waiting->is_scoped ? "a full operator can run" : "run", e->project, number);
 }

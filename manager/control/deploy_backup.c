@@ -5,6 +5,7 @@
 #include "manager/store/features.h"
 #include "manager/volumes/history_view.h"
 #include "manager/volumes/project_data.h"
+#include "manager/volumes/restore_scope.h"
 #include "manager/volumes/saved_points.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
@@ -84,6 +85,25 @@ static bool runs_new_image(const struct deployment *d, const struct store_tx *be
 	return true;
 }
 
+/* A deploy that returns to a volume which was left behind may migrate that one. */
+static void add_returning_data(const struct deployment *d, const struct store_tx *before,
+			       char ***data)
+{
+	sw_autostrv char **mounted = NULL;
+	struct store_iter it = {0};
+
+	for (struct store_change c; store_tx_next_change(d->tx, PB__KIND__KIND_SERVICE, &it, &c);)
+		if (gives_other_task_spec(&c))
+			project_add_data_of(before, (const Pb__Service *)c.new, &mounted);
+	for (size_t i = 0; i < sw_strv_len(mounted); i++) {
+		sw_autofree char *others =
+			restore_scope_name_others(before, mounted[i], d->spec->name);
+
+		if (others == NULL && !sw_strv_has(*data, mounted[i]))
+			*data = sw_strv_add(*data, mounted[i]);
+	}
+}
+
 /* ---- the check ---- */
 
 static int refuse_old_client(struct deployment *d, struct sw_error *err)
@@ -99,10 +119,14 @@ static int refuse_old_client(struct deployment *d, struct sw_error *err)
 	return 0;
 }
 
-static void ask_for_backup(struct deployment *d, const char *target)
+static void ask_for_backup(struct deployment *d, const char *target, char *const *returning)
 {
-	d->review.report->wants_backup = true;
-	msg_set_str(&d->review.report->backup_target, target);
+	Pb__RiskReport *report = d->review.report;
+
+	for (char *const *name = returning; *name != NULL; name++)
+		msg_add_str(&report->returning_data, &report->n_returning_data, *name);
+	report->wants_backup = true;
+	msg_set_str(&report->backup_target, target);
 	if (d->request->dry_run)
 		msg_add(&d->reply->notes, &d->reply->n_notes,
 			sw_asprintf("The data would be backed up to %s first", target));
@@ -140,7 +164,9 @@ static int check_points(struct deployment *d, struct saved_points *points, struc
 	if (!changes_a_task_spec(d->tx) && !runs_new_image(d, points->tx))
 		return 0;
 	sw_autostrv char **data = project_list_data(points->tx, d->spec->name);
+	size_t n_in_use = sw_strv_len(data);
 
+	add_returning_data(d, points->tx, &data);
 	if (data == NULL)
 		return 0;
 	if (!d->terms.takes_backups)
@@ -154,7 +180,7 @@ static int check_points(struct deployment *d, struct saved_points *points, struc
 			       "To deploy without one, add --no-backup",
 			       why.msg);
 	if (rc != 0)
-		ask_for_backup(d, points->target);
+		ask_for_backup(d, points->target, data + n_in_use);
 	else
 		add_entry(d, points);
 	return 0;
@@ -212,6 +238,9 @@ void deploy_backup_report_entry(struct deployment *d)
 	e->new_generation_id = find_new_generation_id(d->tx);
 	msg_cleanup(&d->reply->data_change);
 	d->reply->data_change = msg_clone_of(Pb__DataChange, e);
+	const Pb__DataChange *first_bad = history_find_first_bad(d->tx, e);
+
+	d->reply->first_bad_change = first_bad != NULL ? first_bad->number : 0;
 }
 
 /* ---- other changes ---- */

@@ -164,7 +164,8 @@ const Pb__StackGeneration *history_find_replaced_release(const struct store_tx *
 							 const struct history_change *change)
 {
 	uint64_t next;
-	const Pb__DataChange *e = change->operation_id != 0 ? find_entry_of(tx, change, &next) : NULL;
+	const Pb__DataChange *e =
+		change->operation_id != 0 ? find_entry_of(tx, change, &next) : NULL;
 
 	if (e == NULL || e->new_generation_id == 0)
 		return NULL;
@@ -249,6 +250,39 @@ const Pb__DataChange *history_find(const struct store *s, const char *project, u
 	uint64_t id = id_of(project, number ?: find_last_number(s, project));
 
 	return (const Pb__DataChange *)store_get(s, PB__KIND__KIND_DATA_CHANGE, id);
+}
+
+bool history_follows_failure(const struct store_tx *tx, const Pb__DataChange *e)
+{
+	const Pb__StackGeneration *g =
+		store_tx_get(tx, PB__KIND__KIND_STACK_GENERATION, e->generation_id);
+
+	return g != NULL && g->failed;
+}
+
+const Pb__DataChange *history_find_first_bad(const struct store_tx *tx, const Pb__DataChange *e)
+{
+	const Pb__DataChange *earliest = e;
+
+	for (uint64_t n = e->number - 1; n > 0 && history_follows_failure(tx, earliest); n--) {
+		const Pb__DataChange *other = get_entry(tx, e->project, n);
+
+		if (other == NULL)
+			break;
+		if (other->n_backups > 0 && other->new_generation_id == earliest->generation_id)
+			earliest = other;
+	}
+	return earliest != e && !history_follows_failure(tx, earliest) ? earliest : NULL;
+}
+
+const Pb__DataChange *history_find_fresh_undo(const struct store *s, const Pb__DataChange *e)
+{
+	const Pb__Stack *stack =
+		(const Pb__Stack *)store_find_by_name(s, PB__KIND__KIND_STACK, e->project);
+	const Pb__DataChange *last = stack != NULL ? history_find_last_of_release(s, stack)
+						   : history_find(s, e->project, 0);
+
+	return last != NULL && last->undoes == e->number ? last : NULL;
 }
 
 const Pb__DataChange *history_find_new(const struct store_tx *tx)

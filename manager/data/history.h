@@ -39,6 +39,15 @@ void history_expire(struct store_tx *tx);
 
 /** Returns the project's entry with that number, or its last one for 0. Returns NULL if there is none. */
 const Pb__DataChange *history_find(const struct store *s, const char *project, uint64_t number);
+/** Whether the release that ran before the entry had failed. */
+bool history_follows_failure(const struct store_tx *tx, const Pb__DataChange *e);
+/**
+ * If the entry follows a series of failed deploys, returns the entry of the first of those, whose undo
+ * returns to a release that worked. Otherwise returns NULL.
+ */
+const Pb__DataChange *history_find_first_bad(const struct store_tx *tx, const Pb__DataChange *e);
+/** Returns the undo of the entry, if neither a deploy nor another entry has followed that; or NULL. */
+const Pb__DataChange *history_find_fresh_undo(const struct store *s, const Pb__DataChange *e);
 /** Returns an entry that the transaction creates, or NULL. */
 const Pb__DataChange *history_find_new(const struct store_tx *tx);
 /** Returns the entry that has made this kept data, or NULL. */

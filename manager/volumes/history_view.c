@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/history.h"
 #include "manager/volumes/row.h"
 #include "manager/volumes/undo_release.h"
 #include "proto/local_data.h"
@@ -118,8 +119,10 @@ static char *find_lost_data(const struct store *s, const Pb__DataChange *e)
 	if (e->kind == PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER)
 		return sw_strdup("Swarm never writes to a host path");
 	/* A backup can be restored again and again, unlike kept data. */
-	if (e->n_backups > 0)
+	if (e->n_backups > 0 && history_find_fresh_undo(s, e) == NULL)
 		return find_lost_target(s, e);
+	if (e->n_backups > 0)
+		return sw_strdup("the last entry has undone it already");
 	if (e->lacks_pieces)
 		return sw_strdup("it replaced too many volumes and folders");
 	if (!has_anything_to_return(s, e))

@@ -7,6 +7,7 @@
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/restore_scope.h"
 #include "manager/volumes/retentions.h"
 #include "manager/volumes/row_set.h"
 #include "manager/volumes/unsaved_mounts.h"
@@ -358,6 +359,20 @@ static void add_run_to_reply(const Pb__VolumeGroup *g, Pb__StackBackupReply *rep
 	msg_add(&reply->runs, &reply->n_runs, started);
 }
 
+/* A project's key may make this request, so it must not get to read a neighbor's data. */
+static void add_returning_data(const struct store_tx *tx, const Pb__StackBackupRequest *r,
+			       char ***names)
+{
+	for (size_t i = 0; r->is_before_deploy && i < MIN(r->n_returning_data, HISTORY_PIECES_MAX);
+	     i++) {
+		const char *name = r->returning_data[i];
+		sw_autofree char *others = restore_scope_name_others(tx, name, r->stack);
+
+		if (others == NULL && copies_any_is_written(tx, name) && !sw_strv_has(*names, name))
+			*names = sw_strv_add(*names, name);
+	}
+}
+
 int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 		    Pb__StackBackupReply *reply, struct sw_error *err)
 {
@@ -372,6 +387,7 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 					   "a backup before a deploy", err);
 	if (rc != 0)
 		return rc;
+	add_returning_data(tx, r, &names);
 	make_groups(tx, names, reply);
 	warn_of_left_out_data(tx, r->stack, reply);
 	run.joint = describe_run(tx, r->stack, names);

@@ -97,6 +97,12 @@ char **project_list_data(const struct store_tx *tx, const char *stack)
 	return names;
 }
 
+void project_add_data_of(const struct store_tx *tx, const Pb__Service *s, char ***names)
+{
+	for (uint32_t slot = 1; slot <= project_count_slots(s); slot++)
+		add_data_of_slot(tx, s, slot, names);
+}
+
 static bool service_mounts(const Pb__Service *s, const char *name)
 {
 	for (uint32_t slot = 1; slot <= project_count_slots(s); slot++) {
@@ -269,7 +275,7 @@ void project_record_replacement(struct store_tx *tx, struct history_change chang
 	piece.epoch = next_epoch;
 	piece.lineage = m->lineage;
 	bool has_no_files = held_data_of(node)->is_complete &&
-			  !held_data_has_files(held_data_find(node, m->name));
+			    !held_data_has_files(held_data_find(node, m->name));
 
 	/* What a removed node had is lost already, and must not keep the other pieces from returning. */
 	piece.was_empty = has_no_files || node == NULL;

@@ -14,6 +14,8 @@ const Pb__Service *project_next_service(const struct store_tx *tx, const Pb__Sta
  * project's services mount. For a project that is down, those are the services that it had.
  */
 char **project_list_data(const struct store_tx *tx, const char *stack);
+/** Adds what project_list_data would list for one service, which need not be in `tx`. */
+void project_add_data_of(const struct store_tx *tx, const Pb__Service *s, char ***names);
 /** Whether one of the stack's services mounts the data, even if nothing is there yet. */
 bool project_mounts(const struct store_tx *tx, const Pb__Stack *stack, const char *name);
 /**

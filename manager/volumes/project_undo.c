@@ -74,6 +74,17 @@ static int check_entry(const Pb__DataChange *e, struct sw_error *err)
 	return 0;
 }
 
+/* Whoever repeats an interrupted command must not set the writes since its end aside. */
+static int check_is_no_repetition(const struct undo *u, struct sw_error *err)
+{
+	const Pb__DataChange *undo = history_find_fresh_undo(u->store, u->entry);
+
+	if (undo != NULL)
+		return sw_fail(err, SW_EPRECOND, "d%" PRIu64 " has undone it already",
+			       undo->number);
+	return 0;
+}
+
 /* A hold spares one-off commands, so a migration that still runs would go on with the other data. */
 static int check_no_command_runs(const struct undo *u, struct sw_error *err)
 {
@@ -165,7 +176,8 @@ static int begin_restore(struct undo *u, struct sw_error *err)
 	 */
 	bool was_down = u->entry->generation_id == 0 && *u->entry->release == 0;
 
-	request.brings_release = undo_release_changes(u->reply) || !u->reply->is_deployed || was_down;
+	request.brings_release =
+		undo_release_changes(u->reply) || !u->reply->is_deployed || was_down;
 	if (check_sources(u, err) != 0 || project_restore_begin(u->tx, &request, plan, err) != 0)
 		return err->code;
 	const Pb__VolumeGroup *first = row_set_add(&u->groups, u->tx, plan->group_id);
@@ -263,7 +275,7 @@ static int begin(struct undo *u, struct sw_error *err)
 {
 	sw_autostrv char **present = project_list_data(u->tx, u->entry->project);
 
-	if (check_entry(u->entry, err) != 0 ||
+	if (check_entry(u->entry, err) != 0 || check_is_no_repetition(u, err) != 0 ||
 	    undo_release_choose(u->tx, u->entry, u->reply, err) != 0 ||
 	    check_no_command_runs(u, err) != 0)
 		return err->code;

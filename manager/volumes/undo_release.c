@@ -100,6 +100,24 @@ static void list_later_deploys(const struct store *s, const Pb__Stack *stack,
 		qsort(reply->later, reply->n_later, sizeof *reply->later, compare_generations);
 }
 
+static void doubt_failed_release(const struct store_tx *tx, const Pb__DataChange *entry,
+				 Pb__StackUndoReply *reply)
+{
+	if (!history_follows_failure(tx, entry))
+		return;
+	const Pb__DataChange *first_bad = history_find_first_bad(tx, entry);
+	sw_autofree char *way =
+		first_bad == NULL
+			? sw_asprintf("\"swarmctl stack history --all %s\" lists the earlier ones",
+				      entry->project)
+			: sw_asprintf("The last release that worked is the one before d%" PRIu64,
+				      first_bad->number);
+
+	msg_add(&reply->doubts, &reply->n_doubts,
+		sw_asprintf("generation %" PRIu64 ", which this returns to, has failed too. %s",
+			    entry->generation, way));
+}
+
 /* No release is on record, so the present one stays, unless it is known not to fit the data. */
 static int keep_release(const struct store_tx *tx, const Pb__Stack *stack,
 			const Pb__DataChange *entry, Pb__StackUndoReply *reply,
@@ -153,5 +171,6 @@ int undo_release_choose(const struct store_tx *tx, const Pb__DataChange *entry,
 			"and deploy the files of that time",
 			stack->name);
 	list_later_deploys(s, stack, entry, reply);
+	doubt_failed_release(tx, entry, reply);
 	return 0;
 }

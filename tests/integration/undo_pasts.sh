@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 130 s
+# Test: functional, 150 s
 # `stack undo` of each kind of entry, in a project with a past: a restore, a rotated secret, a rename, `down`, a promotion,
 # and at last the loss of the whole cluster. tests/combinations draws such pasts, and the simulators kill nodes at each step.
 # shellcheck disable=SC2016,SC2317
@@ -15,7 +15,7 @@ echo first >token
 printf 'FROM busybox\nARG RELEASE\nRUN echo $RELEASE >/release\n' >Dockerfile
 cat >compose.yml <<'YML'
 x-swarm-backup: {to: vault, cron: "@yearly", before: deploy}
-x-app: &app {init: true, command: sleep 1d, network_mode: none}
+x-app: &app {init: true, command: "${COMMAND:-sleep 1d}", network_mode: none}
 services:
   db: {<<: *app, image: busybox, volumes: ["${DB:-rows}:/data"], secrets: [token]}
   web: {<<: *app, build: {context: ., args: {RELEASE: "${RELEASE:-1}"}}, volumes: ["./uploads:/data"]}
@@ -70,6 +70,7 @@ echo third >token
 check "release 2 has yet another" up RELEASE=2
 check "it writes" write d
 check "the deploy is undone" undo "$(last_entry)"
+check "a repetition sets nothing aside" is_refused "d4 has undone it already" d3
 check "the secret is that of the backup's moment" output_is "1 second a,b" state
 check "the folder has what the project sent" output_is sent ctl n1 exec shop_web cat /data/sent
 echo second >token
@@ -85,8 +86,24 @@ check "nothing needs attention" within 30 laptop status
 check "that is undone" undo "$(last_entry)"
 check "the renamed volume has its later write" output_is "1 second a,b,e" state
 
-echo "== down, which deletes the generations"
+echo "== a deploy that returns to a volume which was left behind"
+check "it is deployed" up DB=rows --yes
+check "it writes" write x
+check "the deploy is undone" undo "$(last_entry)"
+check "the volume in use is as before" output_is "1 second a,b,e" state
+check "and so is the other" output_is "a b" eval 'ctl n1 run --rm --mount src=shop_rows,dst=/data busybox cat /data/notes | xargs'
 export DB=renamed
+
+echo "== two failed deploys in a row"
+check "one fails" exits_with 5,6 up COMMAND=false
+first_bad=$(last_entry)
+check "the next names the undo of the first" output_matches "To undo, run: swarmctl stack undo shop $first_bad$" not up COMMAND=no-such
+check "its own undo has a warning" output_matches "has failed too. The last release that worked is the one before $first_bad" \
+	ctl n1 stack undo --dry-run shop
+check "the advice is followed" undo "$first_bad"
+check "the release that worked is back" output_is "1 second a,b,e" state
+
+echo "== down, which deletes the generations"
 check "release 3 is deployed" up RELEASE=3
 deploy=$(last_entry)
 check "it writes" write f

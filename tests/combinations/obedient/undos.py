@@ -97,6 +97,8 @@ def find_missing_piece(undo: Undo) -> str | None:
     earlier, present = entry.before.release_of(project), undo.before.release_of(project)
     if (entry.spent or entry.is_undone) and not entry.backups:
         return "its kept data has been deleted or put back"
+    if entry.is_undone and "has undone it already" in undo.text and undo.follows_own_undo:
+        return "it has just been undone"
     if entry.has_lost_nodes and not entry.backups:
         return "its nodes are gone"
     if any(snapshot not in undo.snapshots for snapshot in entry.backups):
