@@ -50,6 +50,7 @@ class Entry:
     replaced: set[str] = field(default_factory=set)
     spent: set[str] = field(default_factory=set)  # of those, the ones whose kept data has been deleted or put back
     is_undone: bool = False
+    last_undo: int = 0  # the number of the entry that has undone it last
     has_lost_generations: bool = False  # by a `down`
     has_lost_nodes: bool = False
 
@@ -88,6 +89,7 @@ class Undo:
     live: dict[str, Files] = field(default_factory=dict)  # what the running programs see afterward, by place
     is_confirmed: bool = True
     is_dry_run: bool = False
+    is_repetition: bool = False  # the project's last entry is the undo of this one
 
 
 def find_missing_piece(undo: Undo) -> str | None:
@@ -97,7 +99,7 @@ def find_missing_piece(undo: Undo) -> str | None:
     earlier, present = entry.before.release_of(project), undo.before.release_of(project)
     if (entry.spent or entry.is_undone) and not entry.backups:
         return "its kept data has been deleted or put back"
-    if entry.is_undone and "has undone it already" in undo.text and undo.follows_own_undo:
+    if undo.is_repetition and "has undone it already" in undo.text:
         return "it has just been undone"
     if entry.has_lost_nodes and not entry.backups:
         return "its nodes are gone"

@@ -150,6 +150,7 @@ class User:
         new = observer.history.read_new({project}, start, start, False, [])
         undo = Undo(entry, start, start, outcome.text, outcome.status, [made.number for made in new], observer.snapshots,
                     live, "--yes" in args or (self.site.has_terminal and not declines), "--dry-run" in args)
+        undo.is_repetition = entry.last_undo == max(other.number for other in observer.history.entries if other.project == project)
         for elapsed in polls(lambda: "the disks"):  # where no task waits for it, data is put in place a little later
             undo.after = observer.capture()
             findings = list(judge_undo(undo))
@@ -158,6 +159,7 @@ class User:
         for made in new:
             made.note_new_data(undo.after)
             entry.is_undone = True
+            entry.last_undo = made.number
         is_wanted = undo.is_confirmed and not undo.is_dry_run
         observer.undos["undone" if new else "refused" if is_wanted else "described"] += 1
         observer.report(findings)
