@@ -22,6 +22,7 @@ echo 6.8.0 >kernel
 
 mkdir -p "my clone"/{deploy/lib,debian} home/bin
 cp "$repo_dir/deploy/start" "my clone/deploy"
+cp "$repo_dir"/deploy/lib/{login,laptop-client}.sh "my clone/deploy/lib"
 sed "s|/run/systemd/system|$work_dir|" "$repo_dir/deploy/lib/start-server.sh" >"my clone/deploy/lib/start-server.sh"
 echo 'swarm-node (0.0.1) unstable; urgency=medium' >"my clone/debian/changelog"
 cat >"my clone/deploy/package" <<SCRIPT
