@@ -357,10 +357,17 @@ static int resolve_keys(struct resolver *r, struct sw_error *err)
  * In "stack rollback 2", the number is a generation, unless a stack has this very name. The managers
  * would take it for the start of an ID, and might roll back another project.
  */
-static bool begins_with_generation(const struct cli *cli)
+static bool begins_with_number(const struct cli *cli)
 {
-	return cli->n_args == 1 && strstr(cli->command->usage, "STACK [GENERATION]") != NULL &&
-	       sw_parse_u64(cli->args[0], GENERATION_MAX, &(uint64_t){0});
+	if (cli->n_args != 1)
+		return false;
+	const char *number = NULL;
+
+	if (strstr(cli->command->usage, "STACK [GENERATION]") != NULL)
+		number = cli->args[0];
+	else if (strstr(cli->command->usage, "STACK [ENTRY]") != NULL)
+		number = sw_skip_prefix(cli->args[0], "d");
+	return number != NULL && sw_parse_u64(number, GENERATION_MAX, &(uint64_t){0});
 }
 
 static void supply_stack(struct resolver *r)
@@ -508,7 +515,7 @@ int names_resolve(struct cli *cli, char ***ret_values, struct sw_error *err)
 	sw_auto(resolver) struct resolver r = {cli};
 
 	if (placeholder_begins_with_stack(cli->command) &&
-	    (cli->n_args == 0 || begins_with_generation(cli)))
+	    (cli->n_args == 0 || begins_with_number(cli)))
 		return resolve_omitted_stack(&r, err);
 	collect_words(&r);
 	if (r.n_words == 0)

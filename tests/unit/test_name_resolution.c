@@ -162,7 +162,7 @@ static bool has_verb(const struct command *c, const char *verbs)
 
 static bool is_destructive(const struct command *c)
 {
-	return has_verb(c, "rm down restore adopt promote carry forget deploy") ||
+	return has_verb(c, "rm down restore undo adopt promote carry forget deploy") ||
 	       sw_streq(c->name, "stack up") || sw_streq(c->name, "secret update") ||
 	       sw_streq(c->name, "config update");
 }
