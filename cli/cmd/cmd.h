@@ -150,6 +150,7 @@ cmd_handler cmd_login;
 cmd_handler cmd_logout;
 cmd_handler cmd_operator_create;
 cmd_handler cmd_dial_stdio;
+cmd_handler cmd_context_connect;
 cmd_handler cmd_context_create;
 cmd_handler cmd_context_ls;
 cmd_handler cmd_context_use;

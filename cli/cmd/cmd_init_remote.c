@@ -14,21 +14,6 @@
 #include "cli/tunnel/saved.h"
 #include "proto/msg.h"
 
-#include <ctype.h>
-
-enum { MAX_DERIVED_NAME_LEN = 64 };
-
-static char *name_after_host(const struct ssh *s)
-{
-	const char *host = ssh_destination_host(&s->destination);
-	char *name = sw_strndup(host, strnlen(host, MAX_DERIVED_NAME_LEN));
-
-	for (char *p = name; *p != 0; p++)
-		if (!isalnum((unsigned char)*p) && (p == name || strchr(".-", *p) == NULL))
-			*p = '_';
-	return name;
-}
-
 /* A context that leads only to this host may be replaced: its cluster is gone. */
 static int check_name_is_free(const char *name, const struct ssh *s, struct sw_error *err)
 {
@@ -171,7 +156,7 @@ static int save_context(const struct setup *x, struct sw_error *err)
 	const struct context context = {.addresses =
 						(char *[]){(char *)x->ssh->destination.url, NULL}};
 	int rc = remote_add_stand_in(x->cli, x->ssh, err)
-			 ?: remote_remember(x->cli, x->ssh, x->state.node_id, err);
+			 ?: remote_remember_first_server(x->cli, x->ssh, x->state.node_id, err);
 
 	if (rc != 0 || (rc = release_remember(x->cli, x->release, err)) != 0)
 		return rc;
@@ -252,7 +237,7 @@ int cmd_init_remote(struct cli *cli, struct sw_error *err)
 	    (rc = release_find(cli, &release, err)) != 0 ||
 	    (rc = ssh_init(&s, cli->args[0], cli_option_value(cli, "ssh"), err)) != 0)
 		return rc;
-	name = sw_strdup(cli_option_value(cli, "name")) ?: name_after_host(&s);
+	name = sw_strdup(cli_option_value(cli, "name")) ?: remote_context_name(&s);
 	if ((rc = context_check_new_name(name, err)) != 0)
 		return rc;
 	if (set_up(&(struct setup){cli, &s, &release, name, call}, err) != 0)

@@ -6,12 +6,14 @@
 #include "base/str.h"
 #include "cli/deploy/wait.h"
 #include "cli/output/human.h"
+#include "cli/output/question.h"
 #include "cli/output/text.h"
 #include "cli/ssh/release_index.h"
 #include "cli/ssh/remote.h"
 #include "cli/ssh/upgrade_plan.h"
 #include "cli/tunnel/saved.h"
 #include "proto/condition/task.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/node_fault.h"
 
@@ -28,6 +30,8 @@ struct upgrade {
 	uint64_t timeout_ms;
 	struct upgrade_node *nodes; /* as last observed, sorted */
 	size_t n_nodes;
+	uint32_t next_format; /* a newer format version that all nodes support, or 0 */
+	bool is_format_on_hold;
 	char **installed_ids;
 	uint64_t latest_id;   /* the node that was installed last, or 0 */
 	size_t n_idle_before; /* how many of its tasks were out of service before that */
@@ -99,6 +103,8 @@ static int observe(struct upgrade *u, struct sw_error *err)
 	    (rc = cli_fetch_all(u->cli, PB__KIND__KIND_NODE, &nodes, err)) != 0 ||
 	    (u->latest_id != 0 && (rc = count_idle_tasks(u, u->latest_id, &n_idle, err)) != 0))
 		return rc;
+	u->next_format = cluster->cluster != NULL ? cluster->cluster->next_format_version : 0;
+	u->is_format_on_hold = cluster->cluster != NULL && cluster->cluster->format_upgrade_on_hold;
 	free(u->nodes);
 	u->nodes = sw_new_n(struct upgrade_node, nodes.n_items);
 	u->n_nodes = nodes.n_items;
@@ -273,10 +279,46 @@ static int await_next_step(struct upgrade *u, struct upgrade_step *ret, struct s
 	}
 }
 
+static size_t count_pending(const struct upgrade *u)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < u->n_nodes; i++)
+		n += upgrade_is_pending(&u->goal, &u->nodes[i]);
+	return n;
+}
+
+static int confirm(const struct upgrade *u, struct sw_error *err)
+{
+	size_t n = count_pending(u);
+	sw_autofree char *text = sw_asprintf("Upgrade %zu node%s to %s? Containers keep running.",
+					     n, n == 1 ? "" : "s", u->goal.version);
+	const struct question question = {ASK_UPGRADE_CLUSTER, text, u->cli->client};
+	enum answer answer = question_ask(cli_reporter(u->cli), &question);
+
+	if (answer == ANSWER_UNASKED)
+		return sw_fail(err, SW_EPRECOND,
+			       "nothing was upgraded, because there is no terminal to ask on. To "
+			       "agree, add --yes");
+	return answer == ANSWER_YES ? 0 : sw_fail(err, SW_ECANCELED, "nothing was upgraded");
+}
+
+/* The switch ends the time in which nodes can be downgraded, so it is left to the leader or the user. */
+static void print_format_left(const struct upgrade *u)
+{
+	if (u->next_format == 0)
+		return;
+	printf("The switch to format version %s %s. To switch now, which rules out a downgrade, "
+	       "run: swarmctl update --data-format-upgrade now\n",
+	       format_version_text(u->next_format).text,
+	       u->is_format_on_hold ? "is on hold" : "follows within a day");
+}
+
 int cmd_cluster_upgrade(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(upgrade) struct upgrade u = {.cli = cli, .timeout_ms = DEFAULT_TIMEOUT_MS};
 	struct upgrade_step step = {0};
+	bool asks_first = cli_flag_is_on(cli, "confirm");
 	int rc = cli_parse_timeout(cli, &u.timeout_ms, err) ?: release_find(cli, &u.release, err);
 
 	if (rc != 0)
@@ -287,14 +329,22 @@ int cmd_cluster_upgrade(struct cli *cli, struct sw_error *err)
 	    (u.release.version == NULL && (rc = find_hosted_version(&u, err)) != 0))
 		return rc;
 	u.goal = (struct upgrade_goal){u.release.version, cli_flag_is_on(cli, "force")};
+	if (asks_first && count_pending(&u) == 0) {
+		printf("Every node runs %s.\n", u.goal.version);
+		print_format_left(&u);
+		return cli_flag_is_on(cli, "dry-run") ? 0 : release_remember(cli, &u.release, err);
+	}
 	printf("Release %s, from %s\n", u.goal.version, u.release.location);
 	if ((rc = check_and_print_plan(&u, err)) != 0 || cli_flag_is_on(cli, "dry-run"))
 		return rc;
+	if (asks_first)
+		rc = confirm(&u, err);
 	while (rc == 0 && (rc = await_next_step(&u, &step, err)) == 0 &&
 	       step.action == UPGRADE_INSTALL)
 		rc = install(&u, step.node, err);
 	if (rc != 0)
 		return rc;
 	printf("Every node runs %s and is healthy.\n", u.goal.version);
+	print_format_left(&u);
 	return release_remember(cli, &u.release, err);
 }

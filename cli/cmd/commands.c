@@ -120,7 +120,9 @@ static const struct cli_option cluster_upgrade_options[] = {
 	SSH_COMMAND,
 	{"timeout", 0, "DURATION", "Time for each node to become healthy (default 5m)"},
 	{"force", 'f', NULL, "Also install on nodes that already have this version"},
-	{"dry-run", 0, NULL, "Only check the logins and show the order"},
+	{"dry-run", 0, NULL, "Only check the logins and the packages, and show the order"},
+	{"confirm", 0, NULL, "Ask first, and end at once if every node has this version"},
+	{"yes", 'y', NULL, "With --confirm, do not ask"},
 	{0},
 };
 
@@ -1034,6 +1036,9 @@ const struct command cli_commands[] = {
 	 LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"operator rm", "OPERATOR...", "Revoke an operator's context", NULL, cmd_object_rm, 1,
 	 NO_LIMIT, false},
+	{"context connect", "[OPTIONS] [USER@]HOST",
+	 "Save a manager's ssh login, and find or create its cluster's context",
+	 OPTIONS(SSH_COMMAND), cmd_context_connect, 1, 1, false},
 	{"context create", "[OPTIONS] NAME [USER@]HOST...",
 	 "Create a context that reaches managers over ssh", OPTIONS(SSH_COMMAND),
 	 cmd_context_create, 2, 17, false},

@@ -22,4 +22,5 @@ const struct question_row question_rows[N_QUESTIONS] = {
 	[ASK_RETIRE_NODE] = {"retire-node", ASKS_ANY_INPUT, REFUSES, REFUSES},
 	[ASK_LEAVE_CLUSTER] = {"leave-cluster", ASKS_SCREEN, GOES_ON, REFUSES},
 	[ASK_RECOVER_CLUSTER] = {"recover-cluster", ASKS_ANY_INPUT, REFUSES, REFUSES},
+	[ASK_UPGRADE_CLUSTER] = {"upgrade-cluster", ASKS_KEYBOARD, REFUSES, REFUSES},
 };

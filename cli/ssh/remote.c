@@ -15,7 +15,7 @@
 
 #define UPLOAD_DIR "/var/cache/swarm-upload" /* also named in remote.sh */
 
-enum { MAX_SCRIPT_BYTES = 1 << 20, MAX_REPORT_BYTES = 64 * 1024 };
+enum { MAX_SCRIPT_BYTES = 1 << 20, MAX_REPORT_BYTES = 64 * 1024, MAX_DERIVED_NAME_LEN = 64 };
 
 static char *const setup_options[] = {"ssh",  "release", "method",          "apt-source",
 				      "name", "role",    "docker-stand-in", NULL};
@@ -156,12 +156,34 @@ int remote_install(const struct ssh *s, const struct release *r, struct sw_error
 int remote_remember(const struct cli *cli, const struct ssh *s, uint64_t node_id,
 		    struct sw_error *err)
 {
-	const char *program = cli_shared_value(cli, "ssh"), *url = s->destination.url;
-	int rc = program != NULL ? saved_set(SAVED_SSH_COMMAND, url, program, err) : 0;
+	const char *url = s->destination.url;
+	bool has_option = cli_shared_value(cli, "ssh") != NULL;
+	int rc = has_option ? saved_set(SAVED_SSH_COMMAND, url, s->program, err) : 0;
 
 	return rc != 0 || node_id == 0
 		       ? rc
 		       : saved_set(SAVED_NODE_URL, sw_id_format(node_id).text, url, err);
+}
+
+int remote_remember_first_server(const struct cli *cli, const struct ssh *s, uint64_t node_id,
+				 struct sw_error *err)
+{
+	int rc = remote_remember(cli, s, node_id, err);
+
+	if (rc != 0 || node_id == 0)
+		return rc;
+	return saved_set(SAVED_FIRST_SERVER, sw_id_format(node_id).text, "", err);
+}
+
+char *remote_context_name(const struct ssh *s)
+{
+	const char *host = ssh_destination_host(&s->destination);
+	char *name = sw_strndup(host, strnlen(host, MAX_DERIVED_NAME_LEN));
+
+	for (char *p = name; *p != 0; p++)
+		if (!isalnum((unsigned char)*p) && (p == name || strchr(".-", *p) == NULL))
+			*p = '_';
+	return name;
 }
 
 void remote_note_role(struct cli *cli, uint64_t node_id, Pb__NodeRole role)

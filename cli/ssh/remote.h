@@ -29,6 +29,11 @@ int remote_upload_backup(const struct ssh *s, const char *path, struct sw_error 
 /** Saves how the node was reached, for later commands. */
 int remote_remember(const struct cli *cli, const struct ssh *s, uint64_t node_id,
 		    struct sw_error *err) SW_MUST_CHECK;
+/** The same, and notes that the host may keep the cluster's release. */
+int remote_remember_first_server(const struct cli *cli, const struct ssh *s, uint64_t node_id,
+				 struct sw_error *err) SW_MUST_CHECK;
+/** Returns a name for a context that leads to the host. The caller frees it. */
+char *remote_context_name(const struct ssh *s);
 /** Adds a new manager to the selected ssh context, or removes a former one, if its host is known. */
 void remote_note_role(struct cli *cli, uint64_t node_id, Pb__NodeRole role);
 /** Adds the options that are meant for `init` or `join` on the host, except those that name files. */

@@ -20,6 +20,8 @@ describe() {
 	if swarmctl dial-stdio --help >/dev/null 2>&1; then echo 'Relay: true'; fi
 }
 
+list_node_ids() { timeout 20 swarmctl node ls -q 2>/dev/null || true; }
+
 # Waits for any installation that lost its connection, and discards what it left.
 clear_uploads() {
 	mkdir -p $upload_dir

@@ -19,9 +19,8 @@ char *saved_config_dir(void)
 static char *path_of(enum saved_fact fact, const char *key)
 {
 	static const char *const prefixes[] = {
-		[SAVED_SSH_COMMAND] = "command-",
-		[SAVED_PENDING_INIT] = "init-",
-		[SAVED_NODE_URL] = "node-",
+		[SAVED_SSH_COMMAND] = "command-", [SAVED_PENDING_INIT] = "init-",
+		[SAVED_NODE_URL] = "node-",       [SAVED_FIRST_SERVER] = "first-",
 		[SAVED_RELEASE] = "release",
 	};
 	sw_autofree char *dir = saved_config_dir();

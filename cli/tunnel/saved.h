@@ -11,7 +11,8 @@ enum saved_fact {
 	SAVED_SSH_COMMAND,  /* by ssh:// URL: the value of --ssh */
 	SAVED_PENDING_INIT, /* by ssh:// URL: `init` began, and has not saved its context yet */
 	SAVED_NODE_URL,     /* by node ID: its ssh:// URL */
-	SAVED_RELEASE,      /* under the key "": the last value of --release */
+	SAVED_FIRST_SERVER, /* by node ID: `init` or `context connect` named it, so it may keep the release */
+	SAVED_RELEASE, /* under the key "": the last value of --release */
 };
 
 /** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm. The caller frees the result. */

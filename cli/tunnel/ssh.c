@@ -7,6 +7,7 @@
 #include "base/str.h"
 #include "base/units.h"
 #include "cli/tunnel/saved.h"
+#include "cli/tunnel/ssh_command.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -79,8 +80,9 @@ int ssh_init(struct ssh *s, const char *destination, const char *program, struct
 	if (rc != 0)
 		return rc;
 	saved_program = saved_get(SAVED_SSH_COMMAND, s->destination.url);
-	program = program ?: saved_program ?: "ssh";
-	s->argv = split_shell_words(program);
+	s->program = program != NULL ? ssh_command_make_absolute(program)
+				     : sw_strdup(saved_program ?: "ssh");
+	s->argv = split_shell_words(s->program);
 	if (sw_strv_len(s->argv) == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "--ssh: expected a command, such as \"ssh -p 2222\"");
@@ -90,7 +92,7 @@ int ssh_init(struct ssh *s, const char *destination, const char *program, struct
 		add_option(s, "-o", "ServerAliveInterval=10");
 		add_option(s, "-o", "RequestTTY=no");
 		add_option(s, "-o", "RemoteCommand=none");
-		share_login(s, program);
+		share_login(s, s->program);
 	}
 	if (s->destination.port[0] != 0)
 		add_option(s, "-p", s->destination.port);
@@ -100,6 +102,7 @@ int ssh_init(struct ssh *s, const char *destination, const char *program, struct
 
 void ssh_fini(struct ssh *s)
 {
+	free(take_ptr(&s->program));
 	sw_strv_free(take_ptr(&s->argv));
 }
 

@@ -11,7 +11,8 @@
 
 struct ssh {
 	struct ssh_destination destination;
-	char **argv; /* everything before the remote command */
+	char *program; /* the value of --ssh or its default, with absolute paths */
+	char **argv;   /* everything before the remote command */
 	/* How the name of the shared login's socket begins; empty if logins are not shared. */
 	char socket_prefix[9];
 	/*

@@ -275,6 +275,7 @@ static const struct {
 	{"retire-node", "nnynnny"},
 	{"leave-cluster", "yyyynny"},
 	{"recover-cluster", "nnynnny"},
+	{"upgrade-cluster", "nnnnnny"},
 };
 
 static enum question_id chosen_row;
