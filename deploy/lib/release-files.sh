@@ -42,7 +42,7 @@ print_release_list() ( # FILE...
 
 # Everything is prepared elsewhere, so that a step that fails leaves the directory as it was.
 add_release_files() { # DIR PRIVATE FILE...
-	local directory=$1 private=$2 new=$work_dir/new file files=()
+	local directory=$1 private=$2 new=$work_dir/new file listed=()
 	shift 2
 	for file; do
 		refuse_foreign_file "$file"
@@ -57,8 +57,8 @@ add_release_files() { # DIR PRIVATE FILE...
 	done
 	mkdir -p "$directory"
 	mv "$new"/* "$directory/"
-	for file in "$directory"/*; do [ "${file##*/}" = SHA256SUMS ] || files+=("$file"); done
-	print_release_list "${files[@]}" >"$work_dir/SHA256SUMS"
+	for file in "$directory"/*; do [ "${file##*/}" = SHA256SUMS ] || listed+=("$file"); done
+	print_release_list "${listed[@]}" >"$work_dir/SHA256SUMS"
 	mv "$work_dir/SHA256SUMS" "$directory/"
 	say "$directory has the files of release $version, of commit ${commit:0:12}"
 }
