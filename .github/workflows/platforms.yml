@@ -25,5 +25,5 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
-      - run: deploy/client build/client
+      - run: deploy/client --build build/client
       - run: tests/portable/client build/client/swarmctl

@@ -1,26 +1,45 @@
 # Installing swarmctl on a laptop, without root. The caller has `say`, `die` and `has`, and sets data_dir and client_dir.
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh disable=SC2154,SC2034
 
-check_client_system() {
+find_client_system() {
 	system=$(uname -s)
-	case $system in
-	Darwin) has brew || die "swarmctl for a Mac is built with Homebrew: install that from https://brew.sh, and try again" ;;
-	Linux) check_linux ;;
-	*) die "swarmctl does not run on $system. On Windows, run this command in WSL" ;;
-	esac
+	case $system in Darwin | Linux) ;; *) die "swarmctl does not run on $system. On Windows, run this command in WSL" ;; esac
 }
 
-check_linux() {
+# Sets own_arch, and `platform` as in the names of a release's files. If no release has a client for this machine, sets
+# why_no_client and fails.
+find_client_platform() {
 	case $(uname -m) in
 	x86_64) own_arch=amd64 ;;
-	aarch64) own_arch=arm64 ;;
-	*) die "swarmctl needs an amd64 or arm64 processor, and this machine has $(uname -m)" ;;
+	aarch64 | arm64) own_arch=arm64 ;;
+	*) why_no_client="a released swarmctl needs an amd64 or arm64 processor, and this machine has $(uname -m)" && return 1 ;;
 	esac
+	if [ "$system" = Darwin ]; then
+		platform=darwin_$own_arch
+		return
+	fi
+	platform=linux_$own_arch
 	glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null) || glibc='no glibc'
 	case $glibc in
 	'glibc 2.3'[4-9]* | 'glibc 2.'[4-9][0-9]*) ;;
-	*) die "swarmctl needs glibc 2.34 or later, as in Ubuntu 22.04, and this machine has $glibc" ;;
+	*) why_no_client="a released swarmctl needs glibc 2.34 or later, as in Ubuntu 22.04, and this machine has $glibc" && return 1 ;;
 	esac
+}
+
+check_client_system() {
+	find_client_system
+	find_client_platform || die "$why_no_client"
+	[ "$system" != Darwin ] || has brew ||
+		die "swarmctl for a Mac needs Homebrew's libraries: install Homebrew from https://brew.sh, and try again"
+}
+
+# move_client_files TREE DIR: the tree is an unpacked archive, of a node or of the client.
+move_client_files() {
+	if [ -d "$1/usr" ]; then
+		mv "$1/usr/libexec/swarm-node/swarmctl" "$1/usr/libexec/swarm-node/lib" "$1/usr/share/licenses" "$2"
+	else
+		[ -f "$1/swarmctl" ] && mv "$1"/* "$2"
+	fi
 }
 
 unpack_client() {
@@ -30,11 +49,11 @@ unpack_client() {
 		replace_with_download "$client_dir" send_client "$version" "$own_arch"
 		return
 	fi
-	tree=$work_dir/swarm_${version}_linux_$own_arch/usr
 	tar -xomzf "$archive" -C "$work_dir"
 	rm -rf "$client_dir.new"
 	mkdir -p "$client_dir.new"
-	mv "$tree/libexec/swarm-node/swarmctl" "$tree/libexec/swarm-node/lib" "$tree/share/licenses" "$client_dir.new"
+	move_client_files "$work_dir/swarm_${version}_linux_$own_arch" "$client_dir.new"
+	rm -rf "$client_dir" # what an interrupted deploy/client has left
 	mv "$client_dir.new" "$client_dir"
 }
 

@@ -14,9 +14,18 @@ parse_destination() {
 	case $login in *\[*\]) login=${login%%\[*}${login#*\[} && login=${login%\]} ;; esac
 }
 
-# Shares one login, so that a password or a passphrase is asked for only once.
+# Other programs may not be able to share a login. Windows' ssh.exe fails if it is asked to.
+can_share_login() { # SSH-COMMAND
+	eval "set -- $1"
+	[ "${1##*/}" = ssh ]
+}
+
+# Shares one login if it can, so that a password or a passphrase is asked for only once.
 run_ssh() { # ARGUMENT...
+	if can_share_login "${ssh_command:-ssh}"; then
+		set -- -o ControlMaster=auto -o ControlPersist=60 -o "ControlPath=$work_dir/login" "$@"
+	fi
 	set -- -o ConnectTimeout=30 -o ServerAliveInterval=10 -o RequestTTY=no -o RemoteCommand=none -o Compression=yes \
-		-o ControlMaster=auto -o ControlPersist=60 -o "ControlPath=$work_dir/login" ${port:+-p "$port"} "$@"
+		${port:+-p "$port"} "$@"
 	eval "${ssh_command:-ssh}" '"$@"'
 }

@@ -25,7 +25,7 @@ try_workflow() { # HEADING
 		echo "note: there is no $actionlint, so the workflow's syntax is not checked"
 	fi
 	SWARM_KEY=$(<ci.ctx) RUNNER_TEMP=. RELEASE=pushed \
-		check "the workflow's last step succeeds" eval "$(sed -n '/run: |/,/env:/ { /run: |\|env:/d; p }' "$workflow")"
+		check "the workflow's last step succeeds" eval "$(sed -n '/name: Deploy/,/env:/ { /name:\|run: |\|env:/d; p }' "$workflow")"
 	check "that step has deployed" output_matches ^RELEASE=pushed ctl n1 exec shop_web env
 }
 on_mention() { # PAGE COMMAND
