@@ -142,7 +142,7 @@ check "a changed one is damaged" installs_nothing "$linux_client is damaged" --r
 check "plain HTTP is refused" installs_nothing "neither an https:// address" --release http://127.0.0.1:8080/good
 rm -rf home/out && : >server.log
 check "a redirection to it is not followed" output_matches 'Protocol "http"' client --release $site/to-http home/out
-check "nothing was fetched from there" not grep -a /good/ server.log
+check "nothing was fetched from there" output_is 0 grep -c /good/ server.log
 
 mkdir -p home/mine/lib && touch home/mine/lib/keep && chown -R nobody: home/mine
 check "a directory that is in use gets the client, twice" eval 'client home/mine && client home/mine'
