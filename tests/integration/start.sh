@@ -1,7 +1,7 @@
 #!/bin/bash
 # Test: functional, 40 s
-# What deploy/start does when things go wrong, and on a second run. The clone is a small one, whose deploy/package only
-# copies a release. tests/machines/start has the real build, and an upgrade.
+# What deploy/start does when things go wrong, and on a second run. start_release.sh has it download a release, and
+# tests/machines/start has the real build.
 # shellcheck disable=SC2016,SC2317
 set -uo pipefail
 LAB=${LAB:-start}
@@ -9,56 +9,22 @@ LAB=${LAB:-start}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 # shellcheck source=tests/integration/ssh/servers.sh
 . "$integration_dir/ssh/servers.sh"
-echo "* $(<host_key.pub)" >known_hosts
-
-# The lab's servers have neither systemd nor a disk of their own, so these stand in for what deploy/start looks at.
-for n in n1 n2; do
-	printf '#!/bin/sh\nprintf "Filesystem\\nx 0 0 %%s\\n" "$(cat %s/free-kib)"\n' "$work_dir" >$n-bin/df
-	printf '#!/bin/sh\n[ "$1" != -r ] || exec cat %s/kernel\nexec /bin/uname "$@"\n' "$work_dir" >$n-bin/uname
-	chmod +x $n-bin/*
-done
-echo 9000000 >free-kib
-echo 6.8.0 >kernel
-
-mkdir -p "my clone"/{deploy/lib,debian} home/bin
-cp "$repo_dir/deploy/start" "my clone/deploy"
-cp "$repo_dir"/deploy/lib/{login,laptop-client}.sh "my clone/deploy/lib"
-sed "s|/run/systemd/system|$work_dir|" "$repo_dir/deploy/lib/start-server.sh" >"my clone/deploy/lib/start-server.sh"
-echo 'swarm-node (0.0.1) unstable; urgency=medium' >"my clone/debian/changelog"
-cat >"my clone/deploy/package" <<SCRIPT
-#!/bin/bash -e
-# --clean --arch ARCH --version VERSION DIR
-echo "\$5" >>$work_dir/builds
-[ ! -e $work_dir/broken ] || { echo "main.c:1: error: it is broken" && exit 1; }
-echo "==> compiling"
-flock $work_dir/gate true
-name=swarm_\$5_linux_\$3
-mkdir -p \$name/usr/{libexec/swarm-node/lib,share/licenses}
-cp $work_dir/tree/usr/libexec/swarm-node/setup \$name/usr/libexec/swarm-node
-printf '#!/bin/sh\nexec $bin/swarmctl "\$@"\n' >\$name/usr/libexec/swarm-node/swarmctl
-chmod +x \$name/usr/libexec/swarm-node/swarmctl
-tar -czf "\$6/\$name.tar.gz" \$name
-cd "\$6" && sha256sum -- *.gz >SHA256SUMS
-SCRIPT
-commit() { git -C "my clone" add . && git -C "my clone" -c user.name=Test -c user.email=test@example.org commit -qm "$1"; }
-git init -q "my clone" && commit first
-
-on_laptop() { nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir/home" PATH="$work_dir/home/bin:$work_dir/bin:$PATH" "$@" </dev/null; }
-start() { on_laptop timeout 300 "my clone/deploy/start" "$@"; }
-# shellcheck disable=SC2086
-start_n1() { start root@n1 -- --method archive --skip-check clock $SWARM_INIT_OPTIONS "$@"; }
+# shellcheck source=tests/integration/ssh/clone.sh
+. "$integration_dir/ssh/clone.sh"
 start_n1_at_terminal() {
 	on_laptop timeout 300 script -qec \
 		"'my clone/deploy/start' root@n1 -- --method archive --skip-check clock $SWARM_INIT_OPTIONS" /dev/null
 }
-touch builds
-count_builds() { wc -l <builds; }
+# cloud-init gives root's key a forced command like this one.
+printf '#!/bin/sh\necho '\''Please login as the user "ubuntu" rather than the user "root".'\''\nexit 142\n' | install /dev/stdin cloud-ssh
 has_said() { grep -aq "$1" start.log; }
 
 echo "== what is missing is said first"
 check "a bad destination is refused" output_matches 'expected \[USER@\]HOST' not start 'root@n1:ssh'
 check "so is an option of ssh" output_matches 'unknown option -i. Options for ssh belong in --ssh' not start -i key root@n1
 check "a user without sudo is told so" output_matches "can't run sudo without a password" not start guest@n1
+check "with the line to add" output_matches '^ +guest ALL=\(ALL\) NOPASSWD: ALL$' not start guest@n1
+check "a cloud's refusal of root is shown" output_matches 'Please login as the user "ubuntu"' not start --ssh "$work_dir/cloud-ssh" root@n1
 echo 5.15.0 >kernel
 check "an old kernel is named" output_matches "runs Linux 5.15.0, and a node needs 5.16" not start_n1
 echo 6.8.0 >kernel
@@ -67,8 +33,35 @@ check "so is a small disk" output_matches "needs 2500 MiB in /var/cache, which h
 echo 9000000 >free-kib
 check "nothing was built" output_is 0 count_builds
 
+echo "== the first look reports what a site needs"
+echo 1024000 >free-kib # so each run ends before its build
+check "a server without hindrances gets no advice" output_lacks "about root@n1" despite_alerts start_n1
+ln -s /usr/bin/python3 oldserver
+exec 6>release-port && flock 6
+on_node n1 ./oldserver -c 'import fcntl, socket, sys
+listener = socket.create_server(("", 443))
+lock = open(sys.argv[1], "w")
+fcntl.lockf(lock, fcntl.LOCK_EX)
+open("is-listening", "w").close()
+fcntl.flock(open("release-port"), fcntl.LOCK_EX)' "$work_dir/apt-lock" 6>&- &
+check "a program takes a port, and apt's lock" within 10 test -e is-listening
+printf '#!/bin/sh\necho "Status: active"\n' | install /dev/stdin n1-bin/ufw
+start_n1 >start.log 2>&1 6>&-
+exec 6>&-
+check "the port's program is named" has_said "oldserver listens on port 443"
+check "and the holder of the lock" has_said "oldserver (process [0-9]*) holds the lock of apt"
+check "ufw's commands are those of the manual" output_is "$(grep '^    ufw allow' "$repo_dir/docs/operate/ports.md" | xargs)" \
+	eval "grep '^ *ufw allow' start.log | xargs"
+mv n1-bin/ufw n1-bin/firewall-cmd
+printf '#!/bin/sh\n[ "$1" = --state ]\n' >n1-bin/firewall-cmd
+check "firewalld's open 80 and 443" output_matches "firewall-cmd --permanent --add-port=80/tcp --add-port=443/tcp" not start_n1
+rm n1-bin/firewall-cmd
+echo 9000000 >free-kib
+
 echo "== a build fails, is cut off, and is left"
 touch broken
+check "it says why it builds" output_matches "no built release can be used, because this clone has no origin" not start_n1
+: >builds
 check "a failed build shows its error" output_matches "error: it is broken" not start_n1
 rm broken
 exec 7>gate && flock 7
@@ -98,7 +91,7 @@ check "and knows the release" on_laptop swarmctl node add --method archive --ski
 echo "== servers that are in a cluster"
 check "an older clone is refused" output_matches 'newer than this clone.* "git pull"' not start root@n1
 echo 'swarm-node (99.0.0) unstable; urgency=medium' >"my clone/debian/changelog" && commit second
-check "a newer one offers the upgrade" output_matches "in your cluster.*upgrade all nodes\?.*add --yes" not start root@n1
+check "a newer one offers the upgrade" output_matches "runs Swarm 0.6.0.*upgrade all nodes\?.*add --yes" not start root@n1
 check "a worker is refused" output_matches "Name one of the managers" not start root@n3
 check "a second server is pointed to node add" output_matches "run: swarmctl node add root@n2" not start root@n2
 # shellcheck disable=SC2086
