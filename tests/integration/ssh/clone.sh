@@ -15,8 +15,9 @@ echo 6.8.0 >kernel
 
 mkdir -p "my clone"/{deploy/lib,debian} home/bin
 cp "$repo_dir/deploy/start" "my clone/deploy"
-cp "$repo_dir"/deploy/lib/{login,laptop-client}.sh "my clone/deploy/lib"
-sed "s|/run/systemd/system|$work_dir|" "$repo_dir/deploy/lib/start-server.sh" >"my clone/deploy/lib/start-server.sh"
+cp "$repo_dir"/deploy/lib/{login,laptop-client,published}.sh "my clone/deploy/lib"
+sed -e "s|/run/systemd/system|$work_dir|" -e "s|/var/lib/apt/lists/lock|$work_dir/apt-lock|" -e "s|/var/lib/dpkg/lock-frontend||" \
+	"$repo_dir/deploy/lib/start-server.sh" >"my clone/deploy/lib/start-server.sh"
 echo 'swarm-node (0.0.1) unstable; urgency=medium' >"my clone/debian/changelog"
 cat >"my clone/deploy/package" <<SCRIPT
 #!/bin/bash -e
