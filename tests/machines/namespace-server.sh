@@ -48,8 +48,8 @@ enter_server_cgroups() { # NAME
 	local cgroup setting
 	for cgroup in $(list_server_cgroups "$1"); do
 		mkdir "$cgroup" || return
-		for setting in cpuset.cpus cpuset.mems; do
-			[ ! -s "$cgroup/../$setting" ] && [ ! -e "$cgroup/$setting" ] || cat "$cgroup/../$setting" >"$cgroup/$setting"
+		for setting in cpuset.cpus cpuset.mems; do # with cgroup v1, a new cpuset has neither
+			[ ! -e "$cgroup/../$setting" ] || cat "$cgroup/../$setting" >"$cgroup/$setting"
 		done
 		echo $BASHPID >"$cgroup/cgroup.procs" || return
 	done
