@@ -14,6 +14,7 @@ usage() {
 	cat <<TXT
 Usage: install.sh [OPTIONS] [swarmctl]    install a node, or only the client
   --from RELEASE   the directory or URL of a release; its files are checked against its SHA256SUMS
+  --host-sources   install from the apt sources that this host already has
   --method METHOD  apt, dnf or archive (default: the one that was used before, or suits this host)
   --needs          print this host's method and architecture, and change nothing
 TXT
@@ -150,10 +151,19 @@ LINE
 
 # ---- the methods ----
 
+# The features need what our package recommends. What those packages recommend in turn, such as a kernel, is not
+# wanted. So no recommendation is followed, and ours are installed by name. An upgrade adds only those that are new,
+# because the operator may have removed the others.
+list_new_names() { # RECOMMENDED EARLIER: both are lists, separated by commas or white space
+	for name in $(echo "$1" | tr , ' '); do
+		echo "$2" | tr ', ' '\n\n' | grep -qxF "$name" || echo "$name"
+	done
+}
+
 # Waits for dpkg's lock, because a host that has just booted may still be installing its own updates.
 apt_get() {
 	as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300 \
-		-o DPkg::Options::=--force-confold "$@"
+		-o DPkg::Options::=--force-confold --no-install-recommends "$@"
 }
 
 # That timeout does not cover the lock on the package lists, which a daily job may hold.
@@ -162,6 +172,7 @@ apt_update() {
 	until said=$(apt_get update 2>&1); do
 		case $((tries += 1)):$said in
 		60:*) ;;
+		1:*/lists/lock*) warn "waiting up to 5 minutes for another program to release apt's lock" && sleep 5 && continue ;;
 		*/lists/lock*) sleep 5 && continue ;;
 		esac
 		printf '%s\n' "$said" >&2
@@ -170,29 +181,80 @@ apt_update() {
 	printf '%s\n' "$said"
 }
 
+dpkg_field() { dpkg-query -Wf "\${$2}" "$1" 2>/dev/null || true; } # PACKAGE FIELD
+
+# Prints what the installed swarm-node recommends, unless its first installation has never finished.
+earlier_recommendations() {
+	case $(dpkg_field swarm-node db:Status-Status):$(dpkg_field swarm-node Config-Version) in
+	config-files:*) ;;
+	installed:* | *:?*) dpkg_field swarm-node Recommends ;;
+	esac
+}
+
+apt_can_install() { apt_get install --simulate --no-remove "$@" >/dev/null 2>&1; } # APT-ARGUMENT...
+
+# Sets $optional to the new recommendations that this host lacks, and that apt can install beside the packages.
+choose_optional_debs() { # APT-ARGUMENT...
+	lacking=
+	for name in $(list_new_names "$recommended" "$earlier"); do
+		[ "$(dpkg_field "$name" db:Status-Status)" = installed ] || lacking="$lacking $name"
+	done
+	optional=$lacking
+	# Each question takes apt a second, so the usual case gets only one.
+	# shellcheck disable=SC2086
+	if [ -z "$lacking" ] || apt_can_install "$@" $lacking; then return; fi
+	optional=
+	for name in $lacking; do
+		if apt_can_install "$@" "$name"; then
+			optional="$optional $name"
+		else
+			warn "continuing without the optional package $name, which apt can't install"
+		fi
+	done
+}
+
 install_with_apt() { # PACKAGE...
+	recommended=
 	if [ -z "$from" ]; then
-		source_entry | as_root tee /etc/apt/sources.list.d/swarm.sources >/dev/null
+		[ -n "$host_sources" ] || source_entry | as_root tee /etc/apt/sources.list.d/swarm.sources >/dev/null
 		apt_update
+		for package; do
+			case $package in swarm-node | swarm-node[=/]*) ;; *) continue ;; esac
+			recommended=$(apt-cache show --no-all-versions "$package" | sed -n 's/^Recommends: //p')
+		done
 	else
 		fetch swarmctl_ "_$arch.deb"
 		set -- --reinstall --allow-downgrades "$file"
 		if [ -z "$client_only" ]; then
 			fetch "swarm-node_${version}_" "$arch.deb"
 			set -- "$@" "$file"
+			recommended=$(dpkg-deb --field "$file" Recommends)
 		fi
 		apt_update || warn "continuing with the package lists that apt already has"
 	fi
+	earlier=$(earlier_recommendations)
 	# apt refuses to work after an interrupted dpkg. What this leaves broken, apt repairs or reports.
 	as_root env DEBIAN_FRONTEND=noninteractive dpkg --force-confold --configure -a || true
-	apt_get install "$@" ||
+	choose_optional_debs "$@"
+	[ -z "$optional" ] || warn "installing Swarm with these packages:$optional"
+	# shellcheck disable=SC2086
+	apt_get install "$@" $optional ||
 		die "apt failed: fix the error above, and try again. For unmet dependencies, use --method archive"
+	# This lets "apt autoremove" take them away after Swarm.
+	# shellcheck disable=SC2086
+	[ -z "$optional" ] || as_root apt-mark auto $optional >/dev/null || warn "apt counts these as installed by hand:$optional"
 }
+
+run_dnf() { as_root dnf -y --setopt=install_weak_deps=False "$@"; }
 
 install_with_dnf() {
 	fetch swarm-node- "-1.$rpm_arch.rpm"
 	if rpm -q "swarm-node-$version" >/dev/null 2>&1; then verb=reinstall; else verb=install; fi
-	as_root dnf -y $verb "$file"
+	earlier=$(rpm -q --recommends swarm-node 2>/dev/null) || earlier=
+	for name in $(list_new_names "$(rpm -qp --recommends "$file")" "$earlier"); do
+		rpm -q "$name" >/dev/null 2>&1 || run_dnf install "$name" || warn "continuing without the optional package $name"
+	done
+	run_dnf $verb "$file"
 	# dnf reports success even if the package's script has failed.
 	as_root $program_dir/setup check
 }
@@ -215,11 +277,12 @@ install_archive() {
 }
 
 main() {
-	from='' method='' needs='' client_only=''
+	from='' host_sources='' method='' needs='' client_only=''
 	while [ $# -gt 0 ]; do
 		case $1 in
 		--from) from=${2:?expected a directory or URL after --from} && shift ;;
 		--method) method=${2:?expected apt, dnf or archive after --method} && shift ;;
+		--host-sources) host_sources=1 ;;
 		--needs) needs=1 ;;
 		--help | -h) usage 0 ;;
 		-*) usage 2 >&2 ;;
@@ -235,7 +298,8 @@ main() {
 	[ -z "$needs" ] || { echo "$method $arch" && return; }
 
 	release=${from:-$(source_entry | sed -n 's/^URIs: //p')}
-	[ -n "$release" ] ||
+	[ -z "$host_sources" ] || [ "$method:$from" = apt: ] || die "--host-sources needs the method apt, and excludes --from"
+	[ -n "$release$host_sources" ] ||
 		die "this file is only a template: add --from, or use the install.sh that deploy/release generates"
 	# Only an apt repository has other packages, or a choice of versions.
 	if [ "$method" != apt ] || [ -n "$from" ]; then

@@ -81,9 +81,7 @@ print_index() { # URL
 
 install_with_apt() { # SOURCE-TEXT: if it is empty, the host's own sources are used
 	[ -z "$1" ] || printf %s "$1" >/etc/apt/sources.list.d/swarm.sources
-	run_installer env DEBIAN_FRONTEND=noninteractive sh -c 'dpkg --force-confold --configure -a
-		apt-get -q update &&
-		apt-get -q -y -o DPkg::Lock::Timeout=300 -o DPkg::Options::=--force-confold install swarm-node'
+	run_installer sh $upload_dir/install.sh --method apt --host-sources
 }
 
 # Prints the address that leads to the manager, or else the one that ssh reached, or else the
@@ -131,9 +129,9 @@ install_restic() {
 	echo "Installing restic"
 	if has apt-get; then
 		(run_installer env DEBIAN_FRONTEND=noninteractive sh -c 'apt-get -q update
-			apt-get -q -y -o DPkg::Lock::Timeout=300 install restic') || true
+			apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends install restic') || true
 	elif has dnf; then
-		(run_installer dnf -y install restic) || true
+		(run_installer dnf -y --setopt=install_weak_deps=False install restic) || true
 	fi
 	has restic || die "the host has no restic, and its package manager did not provide one:" \
 		"install restic there (https://restic.net), and run this command again"
