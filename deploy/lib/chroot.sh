@@ -8,6 +8,12 @@ lasting_chroot=/var/cache/swarm-chroot # also named in deploy/lab
 # Commands in a chroot get only these of the caller's variables.
 chroot_variables=(LAB SW_WERROR SUDO_UID TERM DEBIAN_MIRROR DEBIAN_SECURITY_MIRROR DEBIAN_ARCHIVE_MIRROR http_proxy)
 
+debian_mirror=${DEBIAN_MIRROR:-http://deb.debian.org/debian}
+debian_keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+# These identify the key that signs Debian 12's index, and its file in the package debian-archive-keyring.
+debian_12_fingerprint=b8b80b5b623eab6ad8775c45b7c5d7d6350947f8
+debian_12_key_sha256=59dbde1397f8edc4e4aa24829ba36f9583ea5b4480091c34b89dad9e56360a19
+
 debian_architecture() {
 	dpkg --print-architecture 2>/dev/null || uname -m | sed 's/^x86_64$/amd64/; s/^aarch64$/arm64/'
 }
@@ -18,10 +24,13 @@ container_tool() { command -v podman || command -v docker; }
 
 # Installs the one tool that make_debian_root needs.
 need_bootstrapper() {
-	if command -v apt-get >/dev/null && "$repo_dir/deploy/install-deps" chroot; then
-		return
+	local status=3
+	if command -v apt-get >/dev/null; then
+		"$repo_dir/deploy/install-deps" chroot && return
+		status=$?
 	fi
 	container_tool >/dev/null && return
+	[ $status = 3 ] || exit $status # apt has failed, and install-deps has said why
 	if command -v dnf >/dev/null; then
 		say "installing podman, to download Debian 12"
 		dnf -qy install podman
@@ -38,22 +47,67 @@ unpack_debian_image() { # DIR
 	tool=$(container_tool) && container=$("$tool" create docker.io/library/debian:12 true) || return
 	(set -o pipefail && "$tool" export "$container" | tar -xp --numeric-owner -C "$1") || status=$?
 	"$tool" rm "$container" >/dev/null
+	[ $status != 0 ] || host_apt_options 2>/dev/null >"$1/etc/apt/apt.conf.d/99host"
+	return $status
+}
+
+# The fingerprint is part of the key's signature of itself, so this needs no gpg.
+has_debian_12_key() { # KEYRING
+	[ -e "$1" ] && [[ $(od -An -v -tx1 "$1" | tr -d ' \n') == *"$debian_12_fingerprint"* ]]
+}
+
+# download_debian_12_key DIR: writes DIR/key.gpg. Nothing vouches for the mirror yet, so its package is neither
+# installed nor unpacked. Only the key is read from it, and must have the known checksum.
+download_debian_12_key() (
+	cd "$1" && mkdir -p lists/partial || exit
+	echo "deb [trusted=yes] $debian_mirror bookworm main" >sources.list
+	apt=(apt-get -qq -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=- -o Dir::State::lists="$1/lists"
+		-o Dir::State::status=/dev/null -o Dir::Cache="$1" -o Acquire::Languages=none -o APT::Sandbox::User=root)
+	"${apt[@]}" update && "${apt[@]}" download debian-archive-keyring/bookworm || exit
+	dpkg-deb --fsys-tarfile ./*.deb | tar -xO ./usr/share/keyrings/debian-archive-bookworm-automatic.gpg >key.gpg
+	[ "$(sha256sum <key.gpg)" = "$debian_12_key_sha256  -" ] || { echo "the mirror's key has a wrong checksum" >&2; exit 1; }
+	chmod a+rX . key.gpg # apt reads it as the user _apt
+)
+
+bootstrap_debian() { # DIR KEYRING
+	unshare --mount env -i PATH="$PATH" http_proxy="${http_proxy:-}" mmdebstrap --variant=minbase --mode=root \
+		--include=ca-certificates --aptopt="$(host_apt_options)" bookworm "$1" \
+		"deb [signed-by=$2] $debian_mirror bookworm main" || return
+	# From now on, the new system uses its own keyring.
+	echo "deb [signed-by=$debian_keyring] $debian_mirror bookworm main" >"$1/etc/apt/sources.list"
+}
+
+# This is for a system whose keyring is older than Debian 12, as that of Ubuntu 22.04 is.
+bootstrap_without_keyring() { # DIR
+	local key_dir status=0
+	say "this system's keyring lacks the key of Debian 12, so that is downloaded first"
+	key_dir=$(mktemp -d -p /var/tmp) || return
+	if download_debian_12_key "$key_dir" 2>"$key_dir/log"; then
+		bootstrap_debian "$1" "$key_dir/key.gpg" || status=$?
+	elif container_tool >/dev/null; then
+		say "that has failed, so Debian's image is used instead"
+		unpack_debian_image "$1" || status=$?
+	else
+		echo "error: $debian_keyring lacks the key of Debian 12, and $debian_mirror did not supply it." \
+			"Install a newer debian-archive-keyring, or podman" >&2
+		cat "$key_dir/log" >&2
+		status=1
+	fi
+	rm -rf "$key_dir"
 	return $status
 }
 
 # make_debian_root DIR: the directory must not exist yet.
 make_debian_root() {
-	local keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 	say "downloading Debian 12"
 	mkdir -m 755 "$1" || return
-	if command -v mmdebstrap >/dev/null && [ -e $keyring ]; then
-		unshare --mount env -i PATH="$PATH" http_proxy="${http_proxy:-}" mmdebstrap --variant=minbase --mode=root \
-			--include=ca-certificates --aptopt="$(host_apt_options)" bookworm "$1" \
-			"deb [signed-by=$keyring] ${DEBIAN_MIRROR:-http://deb.debian.org/debian} bookworm main" || return
+	if ! command -v mmdebstrap >/dev/null || ! command -v apt-get >/dev/null; then
+		unpack_debian_image "$1"
+	elif has_debian_12_key "$debian_keyring"; then
+		bootstrap_debian "$1" "$debian_keyring"
 	else
-		unpack_debian_image "$1" || return
-		host_apt_options 2>/dev/null >"$1/etc/apt/apt.conf.d/99host"
-	fi
+		bootstrap_without_keyring "$1"
+	fi || return
 	# Packages must not start their daemons on this host.
 	printf '#!/bin/sh\nexit 101\n' >"$1/usr/sbin/policy-rc.d" && chmod 755 "$1/usr/sbin/policy-rc.d"
 }
