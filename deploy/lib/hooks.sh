@@ -34,6 +34,6 @@ remove_leftovers() {
 
 # A volume may be a mounted network file system, whose files --one-file-system protects.
 purge_data() {
-	rm -rf --one-file-system /var/lib/swarm /etc/swarm /var/cache/swarm-upload \
+	rm -rf --one-file-system /var/lib/swarm /etc/swarm /var/cache/swarm-upload /var/cache/swarm-build \
 		/var/lib/systemd/timers/stamp-swarm-backup.timer
 }

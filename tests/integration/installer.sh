@@ -37,7 +37,7 @@ add_release() { # VERSION
 
 mkdir -p "$root"/{bin,dev,tmp,release,run/systemd/system,etc/ssl/certs/a,usr/share/zoneinfo/UTC}
 for tool in sh cat chmod cp cut dirname env find flock grep gzip id install ls mkdir mktemp mv readlink \
-	rm sed sha256sum sort tail tar tee timeout touch; do
+	rm sed sha256sum sort tail tar tee timeout touch tr; do
 	cp "$(type -P $tool)" "$root/bin"
 done
 ldd "$root"/bin/* | grep -oP '\s\K/\S+' | sort -u | xargs cp --parents -t "$root"
@@ -76,7 +76,7 @@ check "it comes without the agent" test ! -e "$root$program_dir/swarm-agentd"
 check "the host keeps its method" output_matches "with the method archive" not installer --method dnf
 check "the node is installed" installer --from /release
 check "it gets its packages, a user and an agent" output_matches \
-	"^dnf -y install nftables,.* haproxy,.*systemd-sysusers.* enable swarm-agentd.* restart swarm-agentd" take_calls
+	"^dnf -y --setopt=install_weak_deps=False install nftables,.* haproxy,.*systemd-sysusers.* enable swarm-agentd.* restart swarm-agentd" take_calls
 fake ldconfig 'echo "libnftables.so.1 (libc6)"'
 
 echo "== upgrades"
@@ -128,6 +128,7 @@ check "the node is removed" in_root $program_dir/setup remove
 check "the agent is stopped" output_matches "disable swarm-agentd.*stop swarm-agentd" take_calls
 check "identity and configuration are kept" in_root ls /var/lib/swarm/identity/cert.pem /etc/swarm/agent.conf
 check "the node is installed again" installer --from file:/release --method archive
+mkdir -p "$root"/var/cache/swarm-build/release-1.9 # as deploy/start leaves it
 check "it is purged" in_root $program_dir/setup purge
 check "none of our files are left" output_is "" in_root find /etc /usr /var -name '*swarm*'
 
@@ -136,6 +137,7 @@ touch "$root"/release/swarm{ctl,-node}_1.9_amd64.deb
 print_checksums "$root/release" >"$root/release/SHA256SUMS"
 fake sleep :
 fake dpkg 'echo amd64'
+fake dpkg-deb :
 fake_apt() { # FAILURES MESSAGE: makes the first calls of `apt-get update` fail
 	: >"$root/calls"
 	fake apt-get "case \$* in *update) echo update ;; *) echo install ;; esac >>/calls
@@ -148,7 +150,28 @@ check "it has tried three times" output_matches '^update,update,update,install' 
 fake_apt 99 'Could not get lock /var/lib/apt/lists/lock'
 check "a lock that stays is reported" output_matches 'E: Could not get lock' install_with_apt
 check "the wait has a limit" output_is 60 grep -c update "$root/calls"
+fake_apt 1 'Could not get lock /var/lib/apt/lists/lock'
+check "the wait is announced" output_matches 'waiting up to 5 minutes' install_with_apt
 fake_apt 99 'no such repository'
 check "another error is reported" output_matches 'E: no such repository' install_with_apt
 check "it is not retried" output_matches '^update,install' take_calls
+
+echo "== no recommendation is followed (added_packages.sh tests this for the .debs)"
+touch "$root/release/swarm-node-1.9-1.x86_64.rpm"
+print_checksums "$root/release" >"$root/release/SHA256SUMS"
+write_script "$root$program_dir/setup" :
+fake dnf 'echo $* >>/calls; [ $4 != restic ]'
+fake rpm 'case $* in -qp*) printf "haproxy\nrestic\n" ;; *--recommends*) cat /earlier ;; *) exit 1 ;; esac'
+weak='-y --setopt=install_weak_deps=False install'
+check "dnf goes on without a package that it lacks" \
+	output_matches 'without the optional package restic' installer --from /release --method dnf
+check "it was given each name" output_matches "^$weak haproxy,$weak restic,$weak [^,]*rpm\$" take_calls
+printf 'haproxy\nrestic\n' >"$root/earlier"
+check "dnf upgrades" installer --from /release --method dnf
+check "it brings back nothing that was removed" output_matches "^$weak [^,]*rpm\$" take_calls
+fake_apt 2 'Could not get lock /var/lib/apt/lists/lock'
+sed -i 's/echo install/echo $*/' "$root/fake/apt-get"
+check "the archive waits for apt's lock" output_matches 'setup: waiting up to 5 minutes' installer --from /release --method archive
+check "it names its packages to apt" output_matches '^update,update,update,[^,]*--no-install-recommends install apparmor,' take_calls
+check "--host-sources is only for apt" output_matches 'needs the method apt' not installer --host-sources
 finish_test
