@@ -1020,7 +1020,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 		.shim = a->options.shim,
 		.cgroup_parent = a->cgroup_parent,
 		.peer_port = a->options.peer_port,
-		.serves_http = a->options.serve_http,
+		.http = &a->http,
 	};
 	a->local_env = (struct local_env){
 		.loop = a->loop,

@@ -22,6 +22,7 @@ struct host_check {
 	const struct host_check_env *env;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__HostCheckRequest *request;
+	uint32_t proxy_ports[2];
 	struct host_facts facts;
 	struct sw_job job;
 	char **managers;      /* addresses of the managers to contact */
@@ -131,7 +132,7 @@ static void read_facts_in_thread(struct sw_job *job)
 		.shim = check->env->shim,
 		.cgroup_parent = check->env->cgroup_parent,
 		.peer_port = check->env->peer_port,
-		.serves_http = check->env->serves_http,
+		.proxy_ports = {check->proxy_ports[0], check->proxy_ports[1]},
 	};
 
 	host_facts_read(&query, &check->facts);
@@ -167,6 +168,7 @@ void host_check_start(const struct host_check_env *env, struct rpc_stream *strea
 	check->stream = stream;
 	check->request = msg_clone_of(Pb__HostCheckRequest, request);
 	check->facts.is_in_cluster = identity_in_cluster(env->identity);
+	http_entry_get_wanted_ports(*env->http, check->proxy_ports);
 	rpc_stream_set_ops(stream, &ops, check);
 	sw_job_start_on_own_thread(&check->job, env->loop, NULL, read_facts_in_thread,
 				   host_check_on_facts_read);

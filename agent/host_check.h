@@ -6,6 +6,7 @@
 #pragma once
 
 #include "agent/cluster/identity.h"
+#include "agent/http/entry.h"
 #include "overlay/net.h"
 #include "proto/local.pb-c.h"
 #include "proto/rpc/rpc.h"
@@ -22,7 +23,7 @@ struct host_check_env {
 	const char *interface_prefix;
 	const char *runtime, *shim, *cgroup_parent; /* as in rt_options */
 	unsigned peer_port; /* the agent's port for calls from other nodes */
-	bool serves_http;   /* as agent.conf says */
+	struct http_entry *const *http;
 };
 
 /** Starts the checks, and sends the reply on `stream` when they have all finished. */

@@ -156,7 +156,7 @@ LINE
 # because the operator may have removed the others.
 list_new_names() { # RECOMMENDED EARLIER: both are lists, separated by commas or white space
 	for name in $(echo "$1" | tr , ' '); do
-		echo "$2" | tr ', ' '\n\n' | grep -qxF "$name" || echo "$name"
+		echo "$2" | tr , ' ' | tr ' ' '\n' | grep -qxF "$name" || echo "$name"
 	done
 }
 

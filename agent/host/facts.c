@@ -13,7 +13,6 @@
 #include "overlay/kernel/rtnetlink.h"
 #include "overlay/kernel/wireguard.h"
 #include "overlay/net.h"
-#include "proto/http_route.h"
 #include "runtime/volume/volume.h"
 
 #include <arpa/inet.h>
@@ -152,12 +151,18 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, /* is_udp */ true, NULL);
 	read_port_owner(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, /* is_udp */ true,
 			"another WireGuard interface");
-	if (!query->serves_http)
-		return;
-	read_port_owner(&facts->ports[HOST_PORT_HTTP], http_entry_port(NULL, /* secure */ false),
-			/* is_udp */ false, "another program");
-	read_port_owner(&facts->ports[HOST_PORT_HTTPS], http_entry_port(NULL, /* secure */ true),
-			/* is_udp */ false, "another program");
+}
+
+/*
+ * A node takes these ports only with its first route, so another program may have them in a cluster
+ * too. The agent holds the sockets of its own proxy, which is therefore not reported.
+ */
+static void read_proxy_port_owners(const struct host_query *query, struct host_facts *facts)
+{
+	for (size_t i = 0; i < SW_COUNT(query->proxy_ports); i++)
+		if (query->proxy_ports[i] != 0)
+			read_port_owner(&facts->ports[HOST_PORT_HTTP + i], query->proxy_ports[i],
+					/* is_udp */ false, "another program");
 }
 
 /* ---- addresses ---- */
@@ -386,6 +391,7 @@ static void read_all_facts(void *arg)
 		read_port_owners(query, facts);
 		read_address(query, facts);
 	}
+	read_proxy_port_owners(query, facts);
 	facts->routes = egress_read_routes(&facts->n_routes);
 	read_resolvers(facts);
 	read_releases(facts);

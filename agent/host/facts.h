@@ -9,8 +9,8 @@ struct host_query {
 	const char *state_dir;
 	const char *interface_prefix;
 	const char *runtime, *shim, *cgroup_parent; /* as in rt_options */
-	unsigned peer_port; /* the agent's port for calls from other nodes */
-	bool serves_http;   /* as agent.conf says */
+	unsigned peer_port;      /* the agent's port for calls from other nodes */
+	uint32_t proxy_ports[2]; /* for HTTP and HTTPS; 0 if this node serves no routes */
 };
 
 /**

@@ -35,7 +35,7 @@ struct host_manager_probe {
  * report. host_facts_fini frees all strings and lists except `state_dir`.
  */
 struct host_facts {
-	bool is_in_cluster;         /* already in a cluster: skip the port and address checks */
+	bool is_in_cluster;         /* already in a cluster: skip the address and most ports */
 	char *kernel_release;       /* such as "5.15.0-91-generic" */
 	char *os_release;           /* the text of /etc/os-release */
 	char **missing_features;    /* required features that the kernel lacks */

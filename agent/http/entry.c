@@ -13,6 +13,7 @@
 #include "base/trouble.h"
 #include "overlay/apply/entry_addresses.h"
 #include "overlay/net_ingress.h"
+#include "proto/http_route.h"
 #include "proto/msg.h"
 
 #include <fcntl.h>
@@ -260,6 +261,15 @@ void http_entry_describe(const struct http_entry *e, Pb__NodeDescription *d)
 	d->serves_http = e->env.enabled;
 	hook_images_describe(e->hook_images, d);
 	prober_describe(e->prober, d);
+}
+
+void http_entry_get_wanted_ports(const struct http_entry *e, uint32_t ret_ports[2])
+{
+	uint32_t plain = e->view->port ?: http_entry_port(NULL, /* secure */ false);
+	uint32_t secure = e->view->tls_port ?: http_entry_port(NULL, /* secure */ true);
+
+	ret_ports[0] = e->env.enabled ? plain : 0;
+	ret_ports[1] = e->env.enabled ? secure : 0;
 }
 
 static void set_view(struct http_entry *e, const Pb__HttpView *update)

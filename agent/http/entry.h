@@ -29,6 +29,8 @@ struct http_entry_env {
 /** Takes over a proxy that is running already. */
 struct http_entry *http_entry_new(const struct http_entry_env *env);
 void http_entry_describe(const struct http_entry *e, Pb__NodeDescription *d);
+/** Gives the ports that routes need here, for HTTP and HTTPS. Both are 0 with "http = off". */
+void http_entry_get_wanted_ports(const struct http_entry *e, uint32_t ret_ports[2]);
 void http_entry_on_assignments(struct http_entry *e, const Pb__Assignments *assignments);
 /**
  * Acknowledges a view of the ingress network, once the proxy has given up its kept connections.

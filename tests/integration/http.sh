@@ -18,6 +18,7 @@ start_lab 3 1
 check "without routes, nothing listens" output_is 0 listeners n1
 on_node n3 busybox nc -ll -p 443 -e true &
 check "another program takes port 443 on n3" within 10 output_is 1 listeners n3
+check "host check names it, although n3 is in a cluster" output_matches "443/tcp is in use by busybox" ctl n3 host check
 
 echo "== x-http"
 check "the deploy names the node that can't answer" output_matches "n3 does not answer HTTP: port 443 is taken by busybox" \
@@ -47,6 +48,7 @@ check "the internal CA exists" within 10 trust_cluster
 for node in n1 n2 n3; do
 	check "$node answers with a valid certificate" within 15 output_matches '^web. http /$' fetch $node https://app.test/
 done
+check "host check does not mind the node's own proxy" output_matches "^ports +ok" ctl n1 host check
 check "http ls shows where" within 10 output_matches 'https://app.test/api +s_api +80 +n1, n2, n3 +from ' ctl n1 http ls
 pid=$(proxy_pid n1)
 check "the proxy has no privileges" output_is "60777 0000000000000000" \

@@ -129,7 +129,7 @@ static const struct host_facts *read_facts(const char *request, bool is_in_clust
 					     .state_dir = temp_dir,
 					     .runtime = "/none",
 					     .peer_port = 2001,
-					     .serves_http = true},
+					     .proxy_ports = {80, 443}},
 			&facts);
 	return &facts;
 }
@@ -172,7 +172,10 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	facts = read_facts("listen: \":4789\" vxlan_port: 2000", false);
 	assert_null(facts->ports[HOST_PORT_MANAGER].used_by);
 	assert_null(facts->ports[HOST_PORT_VXLAN].used_by);
-	assert_null(read_facts("", true)->ports[HOST_PORT_AGENT].used_by);
+	facts = read_facts("", true);
+	assert_null(facts->ports[HOST_PORT_AGENT].used_by);
+	assert_string_equal(facts->ports[HOST_PORT_HTTP].used_by, "test_host_facts");
+	assert_string_equal(facts->ports[HOST_PORT_HTTPS].used_by, "test_host_facts");
 	kill(child, SIGKILL);
 	sw_child_wait(child);
 }

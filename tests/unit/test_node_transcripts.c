@@ -234,8 +234,16 @@ const char *net_firewall_error(const struct host_networking *net)
 	return identity.cert != NULL ? "the FORWARD chain drops packets" : "";
 }
 
+void http_entry_get_wanted_ports(const struct http_entry *e, uint32_t ret_ports[2])
+{
+	(void)e;
+	ret_ports[0] = 80;
+	ret_ports[1] = 443;
+}
+
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
+	SW_ASSERT(query->proxy_ports[0] == 80 && query->proxy_ports[1] == 443);
 	script_print("host facts: advertise=%s listen=%s state_dir=%s peer_port=%u in_cluster=%d",
 		     query->advertise, query->listen, query->state_dir, query->peer_port,
 		     ret->is_in_cluster);
@@ -263,7 +271,9 @@ void host_facts_fini(struct host_facts *f)
 
 static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
+	static struct http_entry *const http;
 	static const struct host_check_env env = {.loop = &script_loop,
+						  .http = &http,
 						  .identity = &identity,
 						  .net = &fake_net,
 						  .advertise_addr = "eth0",
