@@ -45,9 +45,14 @@ static int plan_with_images(struct review *review, Pb__StackApplyReply **ret, st
 
 		if (report == NULL)
 			return 0;
+		bool had_obstacles = report->n_obstacles > 0;
+
 		keep_only_images(report);
-		if (report->n_obstacles == 0)
-			return 0;
+		if (report->n_obstacles == 0) {
+			/* The plan that is shown must not warn of those others. */
+			review->terms->checks_starts = false;
+			return had_obstacles ? review_plan(review, ret, err) : 0;
+		}
 		if (clearing_advance(&review->clearing, report, review->terms, &is_clear, err) != 0)
 			return err->code;
 	}

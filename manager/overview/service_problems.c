@@ -11,6 +11,7 @@
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
+#include "proto/volume_group.h"
 
 #include <stdio.h>
 
@@ -194,6 +195,54 @@ static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__
 	problem_add_choice(problem, label, command);
 }
 
+static bool was_restored_from(const struct store *store, const Pb__ReplacedData *piece,
+			      const Pb__SavedPoint *point)
+{
+	const Pb__VolumeCopy *c =
+		store_next_volume_copy(store, piece->name, &(struct store_iter){0});
+	const Pb__VolumeGroup *g = c != NULL ? store_volume_group(store, c->group_id) : NULL;
+
+	return g != NULL && sw_skip_prefix(group_operation(g)->snapshot, point->snapshot) != NULL;
+}
+
+/*
+ * A project's newest backup is often the one before its last deploy, and so is of the release before.
+ * Returns that deploy's entry, if the restore has given its backup to the present release.
+ */
+static const Pb__DataChange *find_deploy_of_backup(const struct store *store,
+						   const Pb__DataChange *restore)
+{
+	struct store_iter it = {0};
+
+	if (restore->kind != PB__DATA_CHANGE_KIND__CHANGE_RESTORE ||
+	    restore->new_generation_id != 0)
+		return NULL;
+	for (const Pb__DataChange *e;
+	     (e = store_next_data_change(store, restore->project, &it)) != NULL;) {
+		bool has_changed_release = e->new_generation_id != 0 && e->generation_id != 0;
+
+		for (size_t i = 0; has_changed_release && e->n_backups > 0 && i < restore->n_pieces;
+		     i++)
+			if (was_restored_from(store, restore->pieces[i], e->backups[0]))
+				return e;
+	}
+	return NULL;
+}
+
+static void offer_release_of_backup(const struct survey *sv, Pb__Problem *problem,
+				    const Pb__DataChange *restore)
+{
+	const Pb__DataChange *deploy = find_deploy_of_backup(sv->store, restore);
+	char *command = deploy != NULL ? history_view_advise_undo(sv->store, deploy) : NULL;
+
+	if (command != NULL)
+		problem_add_choice(
+			problem,
+			"To run the restored backup with the release that wrote it, and set "
+			"later writes aside",
+			command);
+}
+
 static bool is_paused_update(const struct finding *f)
 {
 	return f->kind == FINDING_UPDATE_PAUSED || f->kind == FINDING_ROLLBACK_PAUSED;
@@ -246,6 +295,7 @@ static void advise_after_data_change(const struct survey *sv, Pb__Problem *probl
 		problem_set_next_step(problem,
 				      sw_asprintf("swarmctl service logs %s", s->spec->name));
 	offer_undo(sv, problem, s, change);
+	offer_release_of_backup(sv, problem, change);
 }
 
 static void check_service(struct survey *sv, const struct condition *c)

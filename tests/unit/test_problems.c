@@ -757,6 +757,39 @@ static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(
 	tear_down();
 }
 
+/* The cluster has been lost, so the restore itself can't be undone. */
+static void the_backup_from_before_a_deploy_is_offered_its_own_release(void **state)
+{
+	(void)state;
+	set_up("6");
+	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { };"
+	      "BACKUP_TARGET far spec { name: far_away }");
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+	Pb__DataChange *e = history_need_entry(
+		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
+	sw_automsg Pb__ReplacedData *piece =
+		msg_text_read(&pb__replaced_data__descriptor, "name: shop_a node_id: 77");
+
+	e->new_generation_id = 5;
+	msg_add(&e->backups, &e->n_backups,
+		msg_text_read(&pb__saved_point__descriptor, "target: far_away snapshot: \"cd29\""));
+	history_add(
+		tx,
+		&(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE, 1, "ann"},
+		piece);
+	commit(w, tx);
+	store_tx_free(tx);
+	apply("TASK shop restarting: true restarts: 7");
+	sw_autofree char *of_other_backup = first_choice();
+
+	assert_string_equal(of_other_backup, "");
+	apply(GROUP "operation { snapshot: \"cd29f049\" }");
+	sw_autofree char *offer = first_choice();
+
+	assert_string_equal(offer, "swarmctl stack undo shop d1");
+	tear_down();
+}
+
 static void a_remark_is_listed_last_and_does_not_count(void **state)
 {
 	(void)state;
@@ -828,6 +861,7 @@ int main(void)
 		cmocka_unit_test(a_service_that_fails_after_a_restore_is_offered_its_earlier_files),
 		cmocka_unit_test(
 			a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work),
+		cmocka_unit_test(the_backup_from_before_a_deploy_is_offered_its_own_release),
 		cmocka_unit_test(a_remark_is_listed_last_and_does_not_count),
 		cmocka_unit_test(an_alert_from_before_an_upgrade_gets_its_code_without_an_event),
 		cmocka_unit_test(an_operator_of_one_project_has_no_other_subject_explained),
