@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "cli/as_compose.h"
 #include "cli/client/dialect.h"
+#include "cli/client/outdated.h"
 #include "cli/compose_variables.h"
 #include "cli/implied.h"
 #include "cli/names/offer.h"
@@ -161,8 +162,10 @@ static int resolve_and_run(struct cli *cli, bool resolves_names)
 	fflush(stdout);
 	if (rc == 0)
 		rc = check_stdout(&err);
-	if (rc != 0)
+	if (rc != 0) {
+		outdated_name_nodes(cli, &err);
 		cli_print_error(cli, &err);
+	}
 	if (resolves_names && may_have_unknown_name(cli, rc))
 		names_suggest(cli);
 	if (has_failed(cli, rc))

@@ -8,7 +8,7 @@
 #include "cli/output/human.h"
 #include "cli/output/question.h"
 #include "cli/output/text.h"
-#include "cli/ssh/release_index.h"
+#include "cli/ssh/kept_release.h"
 #include "cli/ssh/remote.h"
 #include "cli/ssh/upgrade_plan.h"
 #include "cli/tunnel/saved.h"
@@ -26,6 +26,7 @@ enum { SETTLE_MS = 4000 };
 struct upgrade {
 	struct cli *cli;
 	struct release release;
+	char *hosted_index; /* the SHA256SUMS of a release at a URL */
 	struct upgrade_goal goal;
 	uint64_t timeout_ms;
 	struct upgrade_node *nodes; /* as last observed, sorted */
@@ -40,6 +41,7 @@ struct upgrade {
 static void upgrade_fini(struct upgrade *u)
 {
 	release_fini(&u->release);
+	free(u->hosted_index);
 	free(u->nodes);
 	sw_strv_free(u->installed_ids);
 }
@@ -103,6 +105,8 @@ static int observe(struct upgrade *u, struct sw_error *err)
 	    (rc = cli_fetch_all(u->cli, PB__KIND__KIND_NODE, &nodes, err)) != 0 ||
 	    (u->latest_id != 0 && (rc = count_idle_tasks(u, u->latest_id, &n_idle, err)) != 0))
 		return rc;
+	if (u->nodes == NULL)
+		kept_release_survey(&u->release, &nodes);
 	u->next_format = cluster->cluster != NULL ? cluster->cluster->next_format_version : 0;
 	u->is_format_on_hold = cluster->cluster != NULL && cluster->cluster->format_upgrade_on_hold;
 	free(u->nodes);
@@ -192,10 +196,26 @@ static int find_hosted_version(struct upgrade *u, struct sw_error *err)
 	if ((rc = find_host(u, &u->nodes[u->n_nodes - 1], &s, err)) != 0 ||
 	    (rc = remote_call(&s, REMOTE_WORDS("print_index", url), &index, err)) != 0)
 		return rc;
-	u->release.version = release_index_newest(sw_buf_str(&index));
+	u->hosted_index = sw_strdup(sw_buf_str(&index));
+	u->release.version = release_index_newest(u->hosted_index);
 	if (u->release.version == NULL)
 		return sw_fail(err, SW_EINVAL, "%s/SHA256SUMS lists no package for a node", url);
 	return 0;
+}
+
+/* Without a newer release at hand, the goal is the version that some nodes have already. */
+static int choose_release(struct upgrade *u, struct sw_error *err)
+{
+	struct release *r = &u->release;
+	bool is_outdated = r->version != NULL && r->cluster_version != NULL &&
+			   release_compare_versions(r->version, r->cluster_version) < 0;
+
+	r->server_ssh = cli_option_value(u->cli, "ssh");
+	if (!r->is_named && (r->location == NULL || is_outdated))
+		kept_release_open(r);
+	if (r->location == NULL)
+		return sw_fail(err, SW_EPRECOND, NO_RELEASE_TEXT);
+	return r->version == NULL ? find_hosted_version(u, err) : 0;
 }
 
 /* ---- upgrading ---- */
@@ -226,6 +246,8 @@ static int check_and_print_plan(const struct upgrade *u, struct sw_error *err)
 		if ((rc = find_host(u, node, &s, err)) != 0 ||
 		    (rc = check_identity(&s, node, err)) != 0)
 			return rc;
+		if (remote_check_release(&s, &u->release, u->hosted_index, err) != 0)
+			return sw_wrap(err, "nothing was upgraded, because of %s", node->name);
 		printf("%s: %s to %s, at %s\n", node->name, node->version, u->goal.version,
 		       s.destination.url);
 	}
@@ -323,10 +345,8 @@ int cmd_cluster_upgrade(struct cli *cli, struct sw_error *err)
 
 	if (rc != 0)
 		return rc;
-	if (u.release.location == NULL)
-		return sw_fail(err, SW_EPRECOND, NO_RELEASE_TEXT);
 	if ((rc = observe(&u, err)) != 0 || (rc = check_host_options(&u, err)) != 0 ||
-	    (u.release.version == NULL && (rc = find_hosted_version(&u, err)) != 0))
+	    (rc = choose_release(&u, err)) != 0)
 		return rc;
 	u.goal = (struct upgrade_goal){u.release.version, cli_flag_is_on(cli, "force")};
 	if (asks_first && count_pending(&u) == 0) {

@@ -134,8 +134,8 @@ static int check_wishes(const struct deploy_intent *intent, uint32_t format, str
 	/* An older manager would overlook the wish, and start the containers. */
 	if (intent->no_start && !format_has(format, FEATURE_CREATE_WITHOUT_START))
 		return sw_fail(err, SW_EPRECOND,
-			       "creating containers without a start needs release 0.4 on all "
-			       "nodes; see \"swarmctl cluster inspect\"");
+			       "creating containers without a start needs format version 0.4; see "
+			       "\"swarmctl cluster inspect\"");
 	if (intent->carries_data)
 		return format_require(format, FEATURE_CARRY_DATA, "--carry-data", err);
 	return 0;

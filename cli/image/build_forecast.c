@@ -86,7 +86,8 @@ bool forecast_without_builder(struct service_image *image)
 	else if (p->terms->asks_no_builder)
 		obstacle = "no builder was asked";
 	else if (!format_has(p->facts->format, FEATURE_BUILD_CHECKS))
-		obstacle = "comparing sources needs release 0.5 on all nodes";
+		obstacle = "comparing sources needs format version 0.5 (see \"swarmctl cluster "
+			   "inspect\")";
 	if (obstacle == NULL)
 		return false;
 	if (find_deployed_name(image) == NULL && find_earlier_image(image) == NULL)

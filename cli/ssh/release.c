@@ -61,9 +61,10 @@ static int open_default(struct release *r, struct sw_error *err)
 	sw_autofree char *packager = sw_path_beside_executable("../../../deploy/package");
 	sw_autofree char *built = sw_path_beside_executable("../../packages");
 	sw_autofree char *built_index = sw_asprintf("%s/SHA256SUMS", built);
+	sw_autofree char *last_index = sw_asprintf("%s/SHA256SUMS", last_used ?: "");
 	sw_autofree char *url_line = NULL;
 
-	if (last_used != NULL && (is_url(last_used) || sw_path_exists(last_used)))
+	if (last_used != NULL && (is_url(last_used) || sw_path_exists(last_index)))
 		return open_location(r, last_used, err);
 	if (sw_path_exists(packager) && sw_path_exists(built_index))
 		return open_location(r, built, err);
@@ -85,9 +86,10 @@ int release_find(const struct cli *cli, struct release *r, struct sw_error *err)
 			       r->method);
 	if (apt_source != NULL && location != NULL)
 		return sw_fail(err, SW_EINVAL, "--apt-source can't be combined with --release");
+	location = location ?: getenv("SWARM_RELEASE");
+	r->is_named = apt_source != NULL || !sw_is_empty(location);
 	if (apt_source != NULL)
 		return open_apt_source(r, apt_source, err);
-	location = location ?: getenv("SWARM_RELEASE");
 	return sw_is_empty(location) ? open_default(r, err) : open_location(r, location, err);
 }
 
@@ -98,11 +100,20 @@ int release_remember(const struct cli *cli, const struct release *r, struct sw_e
 		       : saved_set(SAVED_RELEASE, "", r->location, err);
 }
 
+char *release_file_path(const char *dir, const char *name)
+{
+	sw_autofree char *pool_path = sw_asprintf("%s/pool/%s", dir, name);
+
+	return sw_path_exists(pool_path) ? take_ptr(&pool_path) : sw_asprintf("%s/%s", dir, name);
+}
+
 void release_fini(struct release *r)
 {
 	free(r->location);
 	free(r->index);
 	free(r->version);
 	free(r->apt_source);
+	free(r->cluster_version);
+	sw_strv_free(r->servers);
 	*r = (struct release){0};
 }

@@ -41,6 +41,11 @@ int release_compare_versions(const char *a, const char *b)
 	return 0;
 }
 
+bool release_version_is_valid(const char *version)
+{
+	return isdigit((unsigned char)*version) && version[strspn(version, NAME_CHARACTERS)] == 0;
+}
+
 bool release_method_is_known(const char *method)
 {
 	for (size_t i = 0; i < SW_COUNT(kinds); i++)
@@ -117,12 +122,23 @@ int release_index_select(const char *index, const char *version, const char *met
 				sw_asprintf("%s%s%s", k->prefixes[i], version, k->suffix);
 
 			if (!find_file(index, name, &ret->items[ret->n_items++]))
-				return sw_fail(err, SW_ENOTFOUND,
-					       "the release has no %s: build it with "
-					       "\"deploy/package --arch %s\"",
-					       name, arch);
+				return sw_fail(err, SW_ENOTFOUND, "the release has no %s", name);
 		}
 		return 0;
 	}
 	return sw_fail(err, SW_EUNSUPP, "there are no packages for \"%s\" on \"%s\"", method, arch);
+}
+
+bool release_index_has(const char *index, const char *version, const char *arch)
+{
+	struct release_files files;
+
+	for (const struct package_kind *k = kinds; k < kinds + SW_COUNT(kinds); k++) {
+		bool is_wanted = arch == NULL || sw_streq(k->arch, arch);
+
+		if (is_wanted &&
+		    release_index_select(index, version, k->method, k->arch, &files, NULL) == 0)
+			return true;
+	}
+	return false;
 }

@@ -5,7 +5,7 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "cli/client/context.h"
-#include "cli/ssh/release_index.h"
+#include "cli/ssh/kept_release.h"
 #include "cli/ssh/scripts.h"
 #include "cli/tunnel/saved.h"
 
@@ -87,11 +87,9 @@ int remote_describe(const struct ssh *s, struct remote_state *ret, struct sw_err
 
 static int upload(const struct ssh *s, const char *dir, const char *name, struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
-	sw_autofree char *pool_path = sw_asprintf("%s/pool/%s", dir, name);
+	sw_autofree char *path = release_file_path(dir, name);
 	sw_autofree char *command = sw_asprintf("cat >" UPLOAD_DIR "/%s", name);
-	sw_autoclose int fd =
-		open(sw_path_exists(pool_path) ? pool_path : path, O_RDONLY | O_CLOEXEC);
+	sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "can't open %s", path);
@@ -114,11 +112,12 @@ static int install_from_directory(const struct ssh *s, const struct release *r, 
 {
 	sw_auto(sw_buf) struct sw_buf checksums = SW_BUF_INIT(MAX_REPORT_BYTES);
 	struct release_files files;
-	int rc = release_index_select(r->index, r->version, method, arch, &files, err);
+	sw_autofree char *dir = NULL;
+	int rc = kept_release_provide(r, method, arch, &files, &dir, err);
 
 	for (unsigned i = 0; rc == 0 && i < files.n_items; i++) {
 		sw_buf_addf(&checksums, "%s  %s\n", files.items[i].digest, files.items[i].name);
-		rc = upload(s, r->location, files.items[i].name, err);
+		rc = upload(s, dir, files.items[i].name, err);
 	}
 	return rc
 		       ?: remote_call(
@@ -151,6 +150,26 @@ int remote_install(const struct ssh *s, const struct release *r, struct sw_error
 				   err);
 	rc = remote_call(s, REMOTE_WORDS("install_with_apt", ""), NULL, err);
 	return rc == SW_EPRECOND ? sw_fail(err, rc, NO_RELEASE_TEXT) : rc;
+}
+
+int remote_check_release(const struct ssh *s, const struct release *r, const char *hosted_index,
+			 struct sw_error *err)
+{
+	sw_auto(sw_buf) struct sw_buf needs = SW_BUF_INIT(MAX_REPORT_BYTES);
+	sw_autofree char *installer = script_text(SCRIPT_INSTALL), *dir = NULL;
+	int rc = remote_call(s, REMOTE_WORDS("print_needs", installer, r->method), &needs, err);
+	struct word method = word_after(&needs, "Method: "),
+		    arch = word_after(&needs, "Architecture: ");
+	struct release_files files;
+
+	if (rc != 0)
+		return rc;
+	if (r->index != NULL)
+		return kept_release_provide(r, method.text, arch.text, &files, &dir, err);
+	if (release_index_has(hosted_index, r->version, arch.text))
+		return 0;
+	return sw_fail(err, SW_ENOTFOUND, "%s has no packages of %s for %s", r->location,
+		       r->version, arch.text);
 }
 
 int remote_remember(const struct cli *cli, const struct ssh *s, uint64_t node_id,

@@ -24,6 +24,12 @@ int remote_describe(const struct ssh *s, struct remote_state *ret,
 /** Installs or upgrades Swarm. If no release was found, tries the host's own apt sources. */
 int remote_install(const struct ssh *s, const struct release *r,
 		   struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Fails if the release has no files for this host, and changes nothing there. For a hosted release,
+ * `hosted_index` is its SHA256SUMS.
+ */
+int remote_check_release(const struct ssh *s, const struct release *r, const char *hosted_index,
+			 struct sw_error *err) SW_MUST_CHECK;
 /** Copies a cluster backup, which is encrypted, to REMOTE_BACKUP_PATH. */
 int remote_upload_backup(const struct ssh *s, const char *path, struct sw_error *err) SW_MUST_CHECK;
 /** Saves how the node was reached, for later commands. */

@@ -6,6 +6,7 @@ umask 022
 
 ssh_connection=${1:-}
 upload_dir=/var/cache/swarm-upload # also named in remote.c
+build_dir=/var/cache/swarm-build # deploy/start keeps releases here
 install_limit_s=1800
 
 die() {
@@ -29,17 +30,47 @@ clear_uploads() {
 		die "another installation is still running"
 }
 
+print_needs() { # INSTALLER-TEXT METHOD
+	needs=$(sh -c "$1" install.sh --needs ${2:+--method "$2"})
+	printf 'Method: %s\nArchitecture: %s\n' "${needs% *}" "${needs#* }"
+}
+
 prepare() { # INSTALLER-TEXT METHOD
 	clear_uploads
 	printf %s "$1" >$upload_dir/install.sh
-	needs=$(sh $upload_dir/install.sh --needs ${2:+--method "$2"})
-	printf 'Method: %s\nArchitecture: %s\n' "${needs% *}" "${needs#* }"
+	print_needs "$@"
+}
+
+# A downloaded release has the whole list, but only the files that were needed.
+print_kept_list() { # VERSION
+	[ -e "$build_dir/release-$1/SHA256SUMS" ] || return 0
+	while read -r sum name; do
+		[ ! -f "$build_dir/release-$1/$name" ] || echo "$sum  $name"
+	done <"$build_dir/release-$1/SHA256SUMS"
+}
+
+print_kept_file() { cat "$build_dir/release-$1/$2"; } # VERSION NAME
+
+# Prints the log's last line when it has changed, and twice a minute otherwise. It ends with the login or the script.
+report_progress() {
+	seconds=0 shown=none
+	while sleep 3 >/dev/null 2>&1 && kill -0 $$ 2>/dev/null; do
+		seconds=$((seconds + 3))
+		line=$(tail -n 1 $upload_dir/log 2>/dev/null | tr '\r' '\n' | grep . | tail -n 1 | tr -cd ' -~' | cut -c 1-100)
+		[ "$line" != "$shown" ] || [ $((seconds % 30)) = 0 ] || continue
+		echo "Still installing, after $seconds s${line:+: $line}"
+		shown=$line
+	done
 }
 
 # The output goes to a file, so that a cut connection can't kill a package manager halfway.
 run_installer() { # COMMAND...
 	mkdir -p $upload_dir
-	if ! timeout $install_limit_s flock -o $upload_dir "$@" >$upload_dir/log 2>&1; then
+	report_progress &
+	reporter=$! status=0
+	timeout $install_limit_s flock -o $upload_dir "$@" >$upload_dir/log 2>&1 || status=$?
+	kill $reporter 2>/dev/null || true
+	if [ $status != 0 ]; then
 		tail -n 30 $upload_dir/log >&2
 		die "the installation failed: its whole output is in $upload_dir/log on the host"
 	fi
@@ -92,6 +123,46 @@ choose_address() { # MANAGER
 		awk '$2 == "00000000" { print $1; exit }' /proc/net/route
 }
 
+# Prints the subnet that this host shares with the manager, but only a private one: a public one has strangers in it.
+find_shared_network() { # MANAGER
+	ip -4 route show to match "${1%:*}" scope link 2>/dev/null | cut -d ' ' -f 1 |
+		grep -E '^(10\.|192\.168\.|172\.(1[6-9]|2[0-9]|3[01])\.).*/' | tail -n 1
+}
+
+# These are the commands of docs/operate/ports.md.
+advise_on_firewall() { # MANAGER
+	network=$(find_shared_network "$1")
+	echo "To open the cluster's ports, run these commands as root on every node that has a firewall:"
+	if firewall-cmd --state >/dev/null 2>&1; then
+		echo "    firewall-cmd --permanent --zone=internal --add-source=${network:-NETWORK}"
+		echo "    firewall-cmd --permanent --zone=internal --add-port=2377-2378/tcp --add-port=2378/udp --add-port=4789/udp"
+		echo "    firewall-cmd --permanent --zone=internal --add-source=198.19.0.0/16"
+		echo "    firewall-cmd --permanent --zone=internal --add-port=4790/udp --add-port=7800-7999/tcp"
+		echo "    firewall-cmd --permanent --zone=internal --add-port=80/tcp --add-port=443/tcp"
+		echo "    firewall-cmd --reload"
+	else
+		echo "    ufw allow proto tcp from ${network:-NETWORK} to any port 2377,2378"
+		echo "    ufw allow proto udp from ${network:-NETWORK} to any port 2378,4789"
+		echo "    ufw allow proto udp from 198.19.0.0/16 to any port 4790"
+		echo "    ufw allow proto tcp from 198.19.0.0/16 to any port 7800:7999"
+	fi
+	[ -n "$network" ] || echo "NETWORK stands for the nodes' own network, or for each other node's address in turn."
+	echo "For other firewalls, such as a cloud's, see docs/operate/ports.md."
+} >&2
+
+# Every release mentions the firewall in these words if a connection fails, in either direction.
+join_cluster() { # MANAGER ARGUMENT...
+	manager=$1 status=0
+	shift
+	{ said=$(swarmctl join "$@" 2>&1 >&3) || status=$?; } 3>&1
+	[ -z "$said" ] || printf '%s\n' "$said" >&2
+	case $said in
+	*"open that port in the firewall"* | *"open in that host's firewall"*) advise_on_firewall "$manager" ;;
+	esac
+	case $said in *"can't connect to this host"*) [ -z "${needs_reach:-}" ] || return 1 ;; esac
+	return $status
+}
+
 enroll() { # MANAGER init|join ARGUMENT...
 	manager=$1 verb=$2
 	shift 2
@@ -105,7 +176,13 @@ enroll() { # MANAGER init|join ARGUMENT...
 		fi
 		;;
 	esac
-	swarmctl "$verb" "$@"
+	if [ "$verb" = join ]; then join_cluster "$manager" "$@"; else swarmctl "$verb" "$@"; fi
+}
+
+# Fails even after a join, if the manager could not connect to this host.
+enroll_reachable() { # as for enroll
+	needs_reach=1
+	enroll "$@"
 }
 
 # Each TEXT becomes a file for --OPTION. The run directory is in memory, and printf is part of the

@@ -182,6 +182,21 @@ static int ssh_on_tick(struct sw_run *run, struct sw_error *err)
 	return 0;
 }
 
+static int explain_sudo(const struct ssh_destination *d, struct sw_error *err)
+{
+	const char *host = ssh_destination_host(d);
+	sw_autofree char *user = host != d->login
+					 ? sw_strndup(d->login, (size_t)(host - d->login) - 1)
+					 : sw_strdup("USER");
+
+	return sw_fail(
+		err, SW_EDENIED,
+		"log in as root, or as a user who may run sudo without a password and without a "
+		"terminal. To allow that, run \"sudo visudo -f /etc/sudoers.d/swarm\" there, and "
+		"add this line: %s ALL=(ALL) NOPASSWD: ALL",
+		user);
+}
+
 static int explain_status(const struct ssh_destination *d, int status, struct sw_error *err)
 {
 	switch (status) {
@@ -193,10 +208,7 @@ static int explain_status(const struct ssh_destination *d, int status, struct sw
 			       "try again",
 			       d->port[0] != 0 ? d->url : d->login);
 	case NO_SUDO_STATUS:
-		return sw_fail(
-			err, SW_EDENIED,
-			"log in as root, or as a user who may run sudo without a password and "
-			"without a terminal");
+		return explain_sudo(d, err);
 	default:
 		return sw_fail(err, SW_EPRECOND, "fix the error above, and try again");
 	}

@@ -7,6 +7,7 @@
 #include "base/units.h"
 #include "cli/tunnel/ssh.h"
 
+#include <ctype.h>
 #include <strings.h>
 
 /* The options of ssh that take no value, and so may precede another in one word, as in -4i. */
@@ -54,6 +55,18 @@ static char *absolute_value(char letter, const char *value)
 	return is_path ? absolute_path(value) : NULL;
 }
 
+void ssh_command_append_word(struct sw_buf *command, const char *word)
+{
+	bool is_plain = *word != 0;
+
+	for (const char *p = word; *p != 0; p++)
+		is_plain &= isalnum((unsigned char)*p) || strchr("/.-_=@:,+", *p) != NULL;
+	if (is_plain)
+		sw_buf_addf(command, " %s", word);
+	else
+		ssh_append_quoted(command, word);
+}
+
 char *ssh_command_make_absolute(const char *command)
 {
 	sw_auto(sw_buf) struct sw_buf result = SW_BUF_INIT(MAX_COMMAND_BYTES);
@@ -73,7 +86,7 @@ char *ssh_command_make_absolute(const char *command)
 		sw_autofree char *rewritten =
 			sw_asprintf("%.*s%s", (int)(value - word), word, absolute ?: value);
 
-		ssh_append_quoted(&result, rewritten);
+		ssh_command_append_word(&result, rewritten);
 		has_changed |= absolute != NULL;
 		if (*value != 0)
 			letter = 0;

@@ -51,11 +51,10 @@ int job_action_apply(struct store_tx *tx, const Pb__Service *job, const Pb__Task
 
 	/* A kill stores nothing new, and is what ends the wait for a lost run in every format. */
 	if (!is_kill && !store_keeps_reasons(store))
-		return sw_fail(
-			err, SW_EPRECOND,
-			"service %s is a job: stopping and starting one needs release 0.4 on "
-			"all nodes; see \"swarmctl cluster inspect\"",
-			job->spec->name);
+		return sw_fail(err, SW_EPRECOND,
+			       "service %s is a job: stopping and starting one needs format "
+			       "version 0.4; see \"swarmctl cluster inspect\"",
+			       job->spec->name);
 	Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, job->id);
 
 	reply->service_id = job->id;

@@ -59,7 +59,7 @@ static int check_action(const struct store *store, const Pb__Service *s, Pb__Tas
 		return 0;
 	if (uses_freezer)
 		return sw_fail(err, SW_EPRECOND,
-			       "pausing a service needs release 0.4 on all nodes; see "
+			       "pausing a service needs format version 0.4; see "
 			       "\"swarmctl cluster inspect\"");
 	return task_requests_check_service(store, s, err);
 }
@@ -287,7 +287,7 @@ int service_action_check_deploy(const struct deployment *d, struct sw_error *err
 		if (deployment_selects(d, spec) && !is_possible)
 			return sw_fail(err, SW_EPRECOND,
 				       "service %s: creating it without a start needs Compose's "
-				       "rules, and release 0.4 on all nodes",
+				       "rules, and format version 0.4",
 				       spec->name);
 	}
 	return 0;

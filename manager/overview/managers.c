@@ -143,7 +143,10 @@ Pb__Problem *managers_describe_outage(const struct manager_list *l)
 
 static void add_margin(Pb__Problem *problem, const struct census *c)
 {
-	if (2 * c->n_working_voters <= c->n_voters + 2) /* a bare majority */
+	bool has_lost_a_vote = c->n_working_voters < c->n_voters;
+	bool is_bare_majority = 2 * c->n_working_voters <= c->n_voters + 2;
+
+	if (has_lost_a_vote && is_bare_majority)
 		problem_add_detail(problem, "If one more fails, the cluster will lose quorum.");
 }
 
@@ -174,6 +177,12 @@ static void add_silent_managers(struct survey *sv, const struct manager_list *l)
 					   &(struct problem_words){.count = count});
 
 	add_silent_names(problem, l);
+	for (size_t i = 0; i < l->n; i++)
+		if (is_silent(&l->items[i]) && l->items[i].is_joining)
+			problem_add_detail(problem,
+					   "%s has no vote yet, so the quorum does not depend on "
+					   "it. Check that the other managers can connect to %s.",
+					   name_of(l, &l->items[i]), l->items[i].address);
 	add_margin(problem, &c);
 	survey_add(sv, problem);
 }

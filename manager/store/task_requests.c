@@ -25,12 +25,11 @@ int task_requests_check_service(const struct store *store, const Pb__Service *s,
 			       "stopped or started: scale it, or deploy it with \"swarmctl up\"",
 			       s->spec->name);
 	if (format < FORMAT_VERSION(0, 3))
-		return sw_fail(
-			err, SW_EPRECOND,
-			"stopping and starting a service needs release 0.3 on all nodes, but "
-			"the cluster still uses format version %s: see \"swarmctl cluster "
-			"inspect\"",
-			format_version_text(format).text);
+		return sw_fail(err, SW_EPRECOND,
+			       "stopping and starting a service needs format version 0.3, but "
+			       "the cluster still uses format version %s: see \"swarmctl cluster "
+			       "inspect\"",
+			       format_version_text(format).text);
 	return 0;
 }
 

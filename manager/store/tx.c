@@ -261,15 +261,15 @@ int store_tx_check_format_version(const struct store_tx *tx, struct sw_error *er
 				: NULL;
 
 		if (unmet_requirement != NULL)
-			return sw_fail(
-				err, SW_EPRECOND,
-				"%s%s%s needs release %s on all nodes, but the cluster still "
-				"uses format version %s: see \"swarmctl cluster inspect\"",
-				unmet_requirement->message->short_name,
-				unmet_requirement->field != NULL ? "." : "",
-				unmet_requirement->field != NULL ? unmet_requirement->field : "",
-				format_version_text(unmet_requirement->min_version).text,
-				format_version_text(format_version).text);
+			return sw_fail(err, SW_EPRECOND,
+				       "%s%s%s needs format version %s, but the cluster still "
+				       "uses format version %s: see \"swarmctl cluster inspect\"",
+				       unmet_requirement->message->short_name,
+				       unmet_requirement->field != NULL ? "." : "",
+				       unmet_requirement->field != NULL ? unmet_requirement->field
+									: "",
+				       format_version_text(unmet_requirement->min_version).text,
+				       format_version_text(format_version).text);
 	}
 	return 0;
 }

@@ -25,10 +25,6 @@ on_laptop=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir"
 client() { "${on_laptop[@]}" "$bin/swarmctl" "$@"; }
 init() { client init --method archive --skip-check clock --docker-stand-in "$@"; }
 add() { client node add --method archive --skip-check clock "$@"; }
-cut_connections() { # NODE: kills the sshd processes that serve the laptop
-	on_node "$1" ss -Htnp state established sport = 22 | grep -oP 'pid=\K\d+' |
-		xargs -r kill -9 2>/dev/null
-}
 versions() { client node ls --format '{{.Hostname}}={{.EngineVersion}}' | sort | xargs; }
 context_hosts() { sed 's/.*@//' .config/swarm/contexts/n1.ctx | xargs; }
 

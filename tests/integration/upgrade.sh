@@ -88,7 +88,7 @@ check "it receives the leader's writes" write_is_replicated old-follower
 check "the next format version is no longer available" \
 	within 10 output_lacks '"NextFormatVersion"' inspect_cluster
 check "a change that the old release would not understand is refused" \
-	output_matches "placement needs release 0.7 on all nodes" \
+	output_matches "placement needs format version 0.7" \
 	not ctl n1 update --placement-strategy binpack
 
 echo "== a release whose manager does not start"

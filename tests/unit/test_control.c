@@ -188,7 +188,7 @@ static void a_dry_run_refuses_what_the_format_cannot_store(void **state)
 	msg_set_str(&spec->services[0]->task->container->uts_mode, "host");
 	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ true, reply),
 			 SW_EPRECOND);
-	assert_non_null(strstr(w->err.msg, "uts_mode needs release 0.2"));
+	assert_non_null(strstr(w->err.msg, "uts_mode needs format version 0.2"));
 	msg_set_str(&spec->services[0]->task->container->uts_mode, "");
 	msg_text_edit(
 		spec->services[0]->task->container,

@@ -217,7 +217,7 @@ static void a_cluster_with_older_nodes_stores_no_such_task(void **state)
 	assert_refused(call_as(w, FULL, "ServiceCreate",
 			       "spec { name: b replicas: 1 task { container "
 			       "{ image: i " ENV_FILE("shop_env") "} } }"),
-		       SW_EPRECOND, "FileRef.as_env needs release 0.5 on all nodes");
+		       SW_EPRECOND, "FileRef.as_env needs format version 0.5");
 }
 
 /* Such a client sends no intent, and takes x-secret-env for somebody else's extension. */

@@ -33,7 +33,8 @@ static void a_new_field_needs_the_new_format_version(void **state)
 		assert_int_equal(store_tx_check_format_version(tx, &err),
 				 minor_version < 7 ? SW_EPRECOND : 0);
 		if (minor_version < 7)
-			assert_non_null(strstr(err.msg, "Cluster.placement needs release 0.7"));
+			assert_non_null(
+				strstr(err.msg, "Cluster.placement needs format version 0.7"));
 		store_tx_free(tx);
 		store_free(s);
 	}

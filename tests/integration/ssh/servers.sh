@@ -42,6 +42,11 @@ printf '#!/bin/sh\nexec /usr/bin/ssh -F %s/ssh_config "$@"\n' "$work_dir" >bin/s
 printf '#!/bin/sh\nsleep 8; echo phrase\n' >bin/askpass
 chmod +x bin/*
 
+cut_connections() { # NODE: kills the sshd processes that serve the laptop
+	on_node "$1" ss -Htnp state established sport = 22 | grep -oP 'pid=\K\d+' |
+		xargs -r kill -9 2>/dev/null
+}
+
 start_sshd() { # NODE: also needed after a reboot
 	local n=$1
 	on_node "$n" ip addr add "192.168.78.${n#n}/24" dev eth0 # so that there is a choice
