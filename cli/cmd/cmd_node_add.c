@@ -7,9 +7,12 @@
 #include "cli/cmd/host_check.h"
 #include "cli/ssh/kept_release.h"
 #include "cli/ssh/remote.h"
+#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 
-enum { MAX_MANAGER_ADDRESSES = 16, REACH_TIMEOUT_MS = 20000, POLL_MS = 250 };
+enum { MAX_MANAGER_ADDRESSES = 16, POLL_MS = 250 };
+/* Long enough for the leader to probe a node again, after its ports have been opened. */
+enum { REACH_TIMEOUT_MS = 40000 };
 
 struct addition {
 	struct cli *cli;
@@ -147,13 +150,21 @@ static int add_host(struct addition *a, const struct ssh *s, struct remote_state
 
 /* ---- whether a new manager can be reached ---- */
 
+/* The leader connects both to the node's manager and to its agent. */
 static int is_manager_reached(struct cli *cli, uint64_t node_id, bool *ret, struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__ClusterReply *cluster = NULL;
-	int rc = cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &cluster, err);
+	sw_automsg Pb__Node *node = NULL;
+	int rc = client_get(cli->client, PB__KIND__KIND_NODE, sw_id_format(node_id).text, &node,
+			    err);
 
 	*ret = false;
+	/* The manager that answers may not have heard of a node that has just joined. */
+	if (rc == SW_ENOTFOUND ||
+	    (rc == 0 && node_reason(node) == PB__NODE_REASON__NODE_UNREACHABLE))
+		return 0;
+	rc = rc ?: cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &cluster, err);
 	for (size_t i = 0; rc == 0 && i < cluster->n_managers; i++) {
 		const Pb__ManagerStatus *m = cluster->managers[i];
 

@@ -66,6 +66,13 @@ static void the_newest_files_for_a_host_are_chosen(void **state)
 	assert_int_equal(release_index_select(index, v, "archive", "arm64", &f, NULL),
 			 SW_ENOTFOUND);
 	assert_int_equal(release_index_select(index, v, "apt", "mips", &f, NULL), SW_EUNSUPP);
+	assert_true(release_index_has(index, v, "arm64"));
+	assert_true(release_index_has(index, v, NULL));
+	assert_false(release_index_has(index, v, "mips"));
+	assert_false(release_index_has(index, "7.0", NULL));
+	assert_true(release_version_is_valid("0.6.0~rc1"));
+	assert_false(release_version_is_valid("1/../2"));
+	assert_false(release_version_is_valid(""));
 }
 
 static struct upgrade_node nodes[4];
