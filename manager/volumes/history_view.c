@@ -188,13 +188,21 @@ static struct sw_buf *begin_clause(struct sw_buf *b)
 	return b;
 }
 
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* The pieces are in the order in which their groups happened to switch. */
 static void add_names(const Pb__DataChange *e, struct sw_buf *b)
 {
-	for (size_t i = 0; i < e->n_pieces && i < NAMES_SHOWN_MAX; i++) {
-		sw_autofree char *name = member_display_name(e->pieces[i]->name);
+	sw_autostrv char **names = sw_new_n(char *, e->n_pieces + 1);
 
-		sw_buf_addf(b, "%s %s", i > 0 ? "," : "", name);
-	}
+	for (size_t i = 0; i < e->n_pieces; i++)
+		names[i] = member_display_name(e->pieces[i]->name);
+	qsort(names, e->n_pieces, sizeof *names, compare_names);
+	for (size_t i = 0; i < e->n_pieces && i < NAMES_SHOWN_MAX; i++)
+		sw_buf_addf(b, "%s %s", i > 0 ? "," : "", names[i]);
 	if (e->n_pieces > NAMES_SHOWN_MAX)
 		sw_buf_addf(b, " and %zu more", e->n_pieces - NAMES_SHOWN_MAX);
 }
