@@ -81,14 +81,14 @@ static int check_member(const struct addition *a, const struct ssh *s, uint64_t 
 	return 0;
 }
 
-/* A new node gets the cluster's version, unless the user has named a release or it is a hosted one. */
+/* A new node gets the cluster's version, unless the user has named a release. */
 static int choose_release(struct addition *a, struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list nodes = {0};
 	struct release *r = &a->release;
 	bool is_hosted = r->index == NULL && (r->location != NULL || r->apt_source != NULL);
 
-	if (a->has_chosen_release || is_hosted)
+	if (a->has_chosen_release || (is_hosted && r->is_named))
 		return 0;
 	if (cli_fetch_all(a->cli, PB__KIND__KIND_NODE, &nodes, err) != 0)
 		return err->code;

@@ -164,6 +164,7 @@ bool kept_release_open(struct release *r)
 	if (r->index != NULL)
 		printf("Passing over %s, which has %s: the cluster runs %s\n", r->location,
 		       r->version, version);
+	free(take_ptr(&r->apt_source));
 	free(r->index);
 	r->index = index;
 	free(r->location);

@@ -457,8 +457,8 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 				  .next_step = "swarmctl explain {NODE}",
 				  .cause = "Its container traffic reaches no other node, usually "
 					   "because of a firewall.",
-				  .remedy = "Open the UDP ports of the cluster. Under ufw: ufw "
-					    "allow proto udp from NETWORK to any port 2378,4789",
+				  .remedy = "Open the UDP ports of the cluster, as with \"ufw "
+					    "allow proto udp from NETWORK to any port 2378,4789\".",
 				  .plural = "{COUNT} nodes cannot use their networks",
 				  .key_title = "{NODE} cannot set up its network",
 				  .phrase = "is cut off from the containers on other nodes"},
@@ -481,8 +481,8 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .title = "{NODE} cannot be reached", .next_step = "swarmctl explain {NODE}",
 		 .cause = "The node sends heartbeats, but connections to the port of its agent "
 			  "fail. Logs, exec and transfers of images and data need that port.",
-		 .remedy = "Open TCP port 2378 between the nodes. Under ufw: ufw allow proto tcp "
-			   "from NETWORK to any port 2377,2378",
+		 .remedy = "Open TCP port 2378 between the nodes, as with \"ufw allow proto tcp "
+			   "from NETWORK to any port 2377,2378\".",
 		 .plural = "{COUNT} nodes cannot be reached"},
 
 	/* The managers, and the cluster as a whole. */

@@ -2,6 +2,7 @@
 # Test: functional, 40 s
 # The ordinary slips over ssh: a relative key, a second laptop without a release, a node with another processor, and a
 # firewall on a new manager. The transcripts ssh.txt and node_add.txt have the variants.
+# shellcheck disable=SC2016
 set -uo pipefail
 LAB=${LAB:-slips}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -13,11 +14,15 @@ echo "* $(<host_key.pub)" >known_hosts
 mkdir owner colleague project keys
 kept=/var/cache/swarm-build/release-0.6.0
 
+# The laptops see no release that this machine was installed from, and none that this clone has built.
+cp "$bin/swarmctl" bin/
 on_laptop() { # HOME COMMAND...
-	nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir/$1" PATH="$work_dir/bin:$PATH" timeout 120 "${@:2}"
+	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -ec 'for dir in /etc/swarm /etc/apt/sources.list.d; do
+		[ ! -d $dir ] || mount -t tmpfs none $dir; done; exec "$@"' sh \
+		env -i HOME="$work_dir/$1" PATH="$work_dir/bin:$PATH" timeout 120 "${@:2}"
 }
-owner() { on_laptop owner "$bin/swarmctl" "$@"; }
-colleague() { on_laptop colleague "$bin/swarmctl" "$@"; }
+owner() { on_laptop owner swarmctl "$@"; }
+colleague() { on_laptop colleague swarmctl "$@"; }
 add_n2() { colleague node add --method archive --skip-check clock --role manager root@n2; }
 keep_on_n1() { tar -c -C first . | on_laptop owner ssh root@n1 "mkdir -p $kept && tar -xC $kept"; }
 in_directory() (cd "$1" && "${@:2}")
@@ -40,7 +45,7 @@ echo "== a second laptop, and another processor"
 check "it connects" output_is "Context n1 is selected." colleague context connect root@n1
 check "n1 keeps the release" keep_on_n1
 [ "$(dpkg --print-architecture)" = amd64 ] && other_arch=arm64 || other_arch=amd64
-printf '#!/bin/sh\necho %s\n' $other_arch | install /dev/stdin n2-bin/dpkg
+printf '#!/bin/sh\necho %s\n' "$other_arch" | install /dev/stdin n2-bin/dpkg
 check "the advice names the first server" output_matches "run: deploy/start --arch $other_arch root@n1$" not add_n2
 archive=swarm_0.6.0_linux_$other_arch.tar.gz
 make_release slow 0.6.0 "echo Unpacking; sleep 4"

@@ -8,7 +8,7 @@ export SWARM_ADVERTISE=eth0 # the agents then start without an address of their 
 start_lab "${n_servers:=3}" 3 --empty
 bin=$(<"$run_dir/bin")
 cd "$work_dir" || exit
-mkdir -p bin /run/sshd
+mkdir -p bin /run/sshd /etc/swarm
 
 make_release() { # DIR VERSION COMMAND: the command runs on the node, after swarmctl is installed
 	local setup=tree/usr/libexec/swarm-node/setup
@@ -58,6 +58,7 @@ start_sshd() { # NODE: also needed after a reboot
 		mount --bind $n-bin /usr/local/bin
 		mount -t tmpfs none /usr/libexec
 		mount -t tmpfs none /var/cache
+		mount -t tmpfs none /etc/swarm
 		[ ! -e /usr/bin/docker ] || mount --bind /dev/null /usr/bin/docker
 		install -m 644 user_key.pub /var/cache/keys
 		/usr/sbin/sshd -f /dev/null -h $work_dir/host_key -E $work_dir/$n.log -o PidFile=none \
