@@ -27,7 +27,6 @@ publish() { # TAG VERSION PROGRAMS COMMAND: the command runs on each node that i
 		(cd "$dir" && stat -c '# size %s %n' -- *.gz && sha256sum -- *.gz)
 	} >"$dir/SHA256SUMS"
 }
-is_installed() { [ -e "$1-bin/swarmctl" ]; } # NODE
 versions() { on_laptop swarmctl node ls --format '{{.Hostname}}={{.EngineVersion}}' | sort | xargs; }
 count_downloads() { grep -c 'tar.gz' requests; }
 
@@ -53,8 +52,7 @@ check "so is the release of another commit" output_matches "download/v1 has the 
 	not start --release "$site/owner/swarm/releases/download/v1" root@n1
 check "also in a directory" output_matches "because www/owner/swarm/releases/download/v1 has the wrong version" \
 	not start --release www/owner/swarm/releases/download/v1 root@n1
-check "the server has no swarmctl" not is_installed n1
-check "nor has the laptop" not test -e home/bin/swarmctl
+check "neither the server nor the laptop has swarmctl" output_is "" find n1-bin home -name swarmctl
 
 echo "== without a release, it says why it would build"
 echo 1024000 >free-kib # so each run ends before its build
