@@ -81,14 +81,16 @@ check "nothing was downloaded again" output_is "$n_downloads" count_downloads
 echo "== an upgrade that stops halfway"
 in_clone checkout -q unpublished
 in_clone tag -d unpublished >/dev/null
-# The first server is upgraded, but the other fails until the file is gone.
+# The installation on n3 fails until the file is gone.
 publish v2 0.7.0 "$bin/next" "[ \$(uname -n) = n1 ] || [ ! -e $work_dir/apt-fails ]
 LAB=$LAB $lab_script upgrade \$(uname -n) $bin/next"
-check "it is not begun without a yes" output_matches "yes" not start root@n1
+check "this laptop lacks a login" output_matches "add --host n3=USER@HOST" not start root@n1
+check "it is not begun without a yes" output_matches "To agree, add --yes" not start --host n3=root@n3 root@n1
 check "so the nodes are as they were" output_is "n1=0.6.0 n3=0.6.0" versions
 touch apt-fails
-check "it stops at n3" output_matches "not every node runs Swarm 0.7.0 yet" not start --yes root@n1
-check "with the first server upgraded" output_is "n1=0.7.0 n3=0.6.0" versions
+check "it stops at n3" output_matches "stopped.*n3" not start --host n3=root@n3 --yes root@n1
+check "the first server goes ahead, as it does if it is not the leader" "$lab_script" upgrade n1 "$bin/next"
+check "so the nodes differ" within 30 output_is "n1=0.7.0 n3=0.6.0" versions
 check "a second run does not call that success" output_matches "not every node runs Swarm 0.7.0 yet" not start root@n1
 rm apt-fails
 check "with a yes, it finishes the upgrade" output_matches "Every node runs 0.7.0" start --yes root@n1
