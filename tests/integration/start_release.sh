@@ -90,6 +90,10 @@ check "so the nodes are as they were" output_is "n1=0.6.0 n3=0.6.0" versions
 touch apt-fails
 check "it stops at n3" output_matches "stopped.*n3" not start --host n3=root@n3 --yes root@n1
 check "the first server goes ahead, as it does if it is not the leader" "$lab_script" upgrade n1 "$bin/next"
+# The tests' next release tells its version only to the managers.
+rm n1-bin/swarmctl
+printf '#!/bin/sh\n[ "$1" = info ] || exec %s "$@"\n%s "$@" | sed "s/^Version: .*/Version: 0.7.0/"\n' "$bin/swarmctl" "$bin/swarmctl" |
+	install /dev/stdin n1-bin/swarmctl
 check "so the nodes differ" within 30 output_is "n1=0.7.0 n3=0.6.0" versions
 check "a second run does not call that success" output_matches "not every node runs Swarm 0.7.0 yet" not start root@n1
 rm apt-fails
