@@ -95,7 +95,7 @@ static void add_returning_data(const struct deployment *d, const struct store_tx
 	for (struct store_change c; store_tx_next_change(d->tx, PB__KIND__KIND_SERVICE, &it, &c);)
 		if (gives_other_task_spec(&c))
 			project_add_data_of(before, (const Pb__Service *)c.new, &mounted);
-	for (size_t i = 0; i < sw_strv_len(mounted); i++) {
+	for (size_t i = 0; mounted != NULL && mounted[i] != NULL; i++) {
 		sw_autofree char *others =
 			restore_scope_name_others(before, mounted[i], d->spec->name);
 

@@ -37,7 +37,12 @@ SCRIPT
 commit() { git -C "my clone" add . && git -C "my clone" -c user.name=Test -c user.email=test@example.org commit -qm "$1"; }
 git init -q "my clone" && commit first
 
-on_laptop() { nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir/home" PATH="$work_dir/home/bin:$work_dir/bin:$PATH" "$@" </dev/null; }
+# swarmctl shares its logins through this directory, and other labs have servers with the same addresses.
+install -d -m 700 /tmp/swarm-ssh-0 logins
+on_laptop() {
+	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -ec 'mount --bind "$0" /tmp/swarm-ssh-0; exec "$@"' "$work_dir/logins" \
+		env -i HOME="$work_dir/home" PATH="$work_dir/home/bin:$work_dir/bin:$PATH" "$@" </dev/null
+}
 start() { on_laptop timeout 300 "my clone/deploy/start" "$@"; }
 # shellcheck disable=SC2086
 start_n1() { start root@n1 -- --method archive --skip-check clock $SWARM_INIT_OPTIONS "$@"; }
