@@ -4,6 +4,7 @@
  */
 #include "manager/volumes/project_undo.h"
 
+#include "base/assert.h"
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -329,6 +330,8 @@ static int describe_or_begin(struct undo *u, struct sw_error *err)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"the project has changed since the plan was shown: look at it again");
+	SW_ASSERT(u->groups.n > 0 &&
+		  u->groups.items != NULL); /* a plan without groups has no key */
 	name_operation(u->groups.items[0], u->reply);
 	return 0;
 }
