@@ -436,7 +436,8 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 	return sw_fail(err, SW_EUNAVAIL, "none of this context's managers can be reached: %s%s",
 		       first_err.msg,
 		       uses_ssh ? ""
-				: ". If they have other addresses now, get a new context with "
+				: ". Check that no firewall blocks that port. If they have other "
+				  "addresses now, get a new context with "
 				  "\"swarmctl operator renew\" on a manager");
 }
 

@@ -122,8 +122,13 @@ static int install_and_join(struct addition *a, const struct ssh *s, struct remo
 		printf("Swarm %s is already installed\n", state->version);
 	else
 		rc = choose_release(a, err) ?: remote_install(s, &a->release, err);
+	if (rc == 0 && !state->has_agent)
+		rc = remote_describe(s, state, err);
 	if (rc != 0)
 		return rc;
+	/* A host keeps its identity when its package is removed, and so may be a node again now. */
+	if (state->in_cluster)
+		return check_member(a, s, state->node_id, err);
 	rc = remote_call(s, (const char *const *)a->join_words, NULL, err);
 	if (rc == 0)
 		return remote_describe(s, state, err);

@@ -168,6 +168,21 @@ static int find_host(const struct upgrade *u, const struct upgrade_node *node, s
 	return ssh_init(s, destination, cli_option_value(u->cli, "ssh"), err);
 }
 
+/* A host that has left and joined again is listed twice, and no login leads to its former self. */
+static int check_is_not_superseded(const struct upgrade *u, const struct upgrade_node *node,
+				   struct sw_error *err)
+{
+	for (size_t i = 0; !node->is_ready && i < u->n_nodes; i++)
+		if (u->nodes[i].is_ready && sw_streq(u->nodes[i].name, node->name))
+			return sw_fail(
+				err, SW_EPRECOND,
+				"nothing was upgraded, because one of two nodes named %s is down. "
+				"If that host has joined again, remove its old entry: swarmctl "
+				"node rm %s",
+				node->name, sw_id_format(node->id).text);
+	return 0;
+}
+
 static int check_identity(const struct ssh *s, const struct upgrade_node *node,
 			  struct sw_error *err)
 {
@@ -243,7 +258,8 @@ static int check_and_print_plan(const struct upgrade *u, struct sw_error *err)
 			printf("%s: already has %s\n", node->name, node->version);
 			continue;
 		}
-		if ((rc = find_host(u, node, &s, err)) != 0 ||
+		if ((rc = check_is_not_superseded(u, node, err)) != 0 ||
+		    (rc = find_host(u, node, &s, err)) != 0 ||
 		    (rc = check_identity(&s, node, err)) != 0)
 			return rc;
 		if (remote_check_release(&s, &u->release, u->hosted_index, err) != 0)

@@ -45,7 +45,8 @@ struct upgrade_step upgrade_decide(const struct upgrade_goal *goal,
 	for (size_t i = 0; i < n; i++)
 		if (release_compare_versions(nodes[i].version, goal->version) > 0)
 			return (struct upgrade_step){UPGRADE_REFUSE, &nodes[i],
-						     "has a newer version than this release"};
+						     "has a newer version than this release, so "
+						     "use that version or a later one"};
 	/* Nodes from an earlier run count too, or each run would break one more with a bad release. */
 	for (size_t i = 0; i < n; i++) {
 		const char *reason = reason_to_wait(goal, &nodes[i]);

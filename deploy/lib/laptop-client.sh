@@ -74,7 +74,15 @@ link_client() {
 	"$client_dir/swarmctl" --version >/dev/null || die "$client_dir/swarmctl does not run on this machine"
 	choose_bin_dir
 	ln -sf "$client_dir/swarmctl" "$bin_dir/swarmctl"
-	for older in "$data_dir"/client-*; do [ "$older" = "$client_dir" ] || rm -rf "$older"; done
+	for older in "$data_dir"/client-*; do
+		[ "$older" != "$client_dir" ] || continue
+		# An earlier run, with another PATH, may have put its link elsewhere.
+		for link in "$HOME/.local/bin/swarmctl" "$HOME/bin/swarmctl" /opt/homebrew/bin/swarmctl /usr/local/bin/swarmctl; do
+			# shellcheck disable=SC3013 # dash, bash and busybox all have -ef
+			if [ -L "$link" ] && [ "$link" -ef "$older/swarmctl" ]; then ln -sf "$client_dir/swarmctl" "$link" || true; fi
+		done
+		rm -rf "$older"
+	done
 	say "swarmctl is installed as $bin_dir/swarmctl"
 }
 

@@ -44,12 +44,19 @@ describe_port() { # PORT
 		echo "advice ${owner:-Another program} listens on port $1, which Swarm needs for your sites. Stop it before you deploy one."
 }
 
+# Prints the network of the interface that has the default route, or else a placeholder.
+find_network() {
+	interface=$(awk '$2 == "00000000" { print $1; exit }' /proc/net/route)
+	ip -4 route show dev "$interface" proto kernel scope link 2>/dev/null | awk '{ print $1; exit }' | grep / || echo NETWORK
+}
+
 describe_firewall() {
+	network=$(find_network)
 	if LC_ALL=C ufw status 2>/dev/null | grep -q '^Status: active'; then
 		echo "advice The firewall ufw is on. Swarm opens ports 80 and 443 by itself. Before you add more servers, run these"
-		echo "advice commands on each one, with the address of their network:"
-		echo "command ufw allow proto tcp from 192.0.2.0/24 to any port 2377,2378"
-		echo "command ufw allow proto udp from 192.0.2.0/24 to any port 2378,4789"
+		echo "advice commands on each one. If the servers are not all in $network, put their network in its place:"
+		echo "command ufw allow proto tcp from $network to any port 2377,2378"
+		echo "command ufw allow proto udp from $network to any port 2378,4789"
 		echo "command ufw allow proto udp from 198.19.0.0/16 to any port 4790"
 		echo "command ufw allow proto tcp from 198.19.0.0/16 to any port 7800:7999"
 	elif firewall-cmd --state >/dev/null 2>&1; then
@@ -61,9 +68,9 @@ describe_firewall() {
 		echo "advice Before you add more servers, open the cluster's ports in firewalld, as docs/operate/ports.md shows."
 	elif nft list chains 2>/dev/null | grep -q 'hook input .*policy drop'; then
 		echo "advice A firewall drops incoming connections. Swarm opens ports 80 and 443 by itself. Before you add more servers,"
-		echo "advice put these lines in the input chain of each one's /etc/nftables.conf, with the address of their network:"
-		echo "command ip saddr 192.0.2.0/24 tcp dport { 2377, 2378 } accept"
-		echo "command ip saddr 192.0.2.0/24 udp dport { 2378, 4789 } accept"
+		echo "advice put these lines in the input chain of each one's /etc/nftables.conf, with their network in place of $network:"
+		echo "command ip saddr $network tcp dport { 2377, 2378 } accept"
+		echo "command ip saddr $network udp dport { 2378, 4789 } accept"
 		echo "command ip saddr 198.19.0.0/16 udp dport 4790 accept"
 		echo "command ip saddr 198.19.0.0/16 tcp dport 7800-7999 accept"
 	fi
@@ -243,6 +250,7 @@ build() { # VERSION COMMIT ARCH...
 
 run_job() { # VERSION COMMIT ARCH...
 	cd $build_dir/job
+	echo $$ >session # for whoever wants to stop the build
 	# If memory runs out on a server that is in use, the kernel should end the build, and not a service.
 	echo 1000 >/proc/self/oom_score_adj
 	status=0

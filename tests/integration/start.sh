@@ -50,7 +50,7 @@ start_n1 >start.log 2>&1 6>&-
 exec 6>&-
 check "the port's program is named" has_said "oldserver listens on port 443"
 check "and the holder of the lock" has_said "oldserver (process [0-9]*) holds the lock of apt"
-check "ufw's commands are those of the manual" output_is "$(grep '^    ufw allow' "$repo_dir/docs/operate/ports.md" | xargs)" \
+check "ufw's commands are those of the manual" output_is "$(grep '^    ufw allow' "$repo_dir/docs/operate/ports.md" | sed s/192.0.2.0/192.168.77.0/ | xargs)" \
 	eval "grep '^ *ufw allow' start.log | xargs"
 mv n1-bin/ufw n1-bin/firewall-cmd
 printf '#!/bin/sh\n[ "$1" = --state ]\n' >n1-bin/firewall-cmd

@@ -60,6 +60,7 @@ check "a commit has no tag" output_matches "is no release, since it has no tag. 
 in_clone tag unpublished
 check "a tag has no files" output_matches "because no release was found at $site/owner/swarm/releases/download/unpublished .*404" not start_n1
 in_clone checkout -q v1
+check "a place that was named is asked about" output_matches "Build Swarm on root@n1 instead\?.*nothing was changed" not start --release typo root@n1
 echo >>"my clone/debian/changelog"
 check "the clone has changes" output_matches "because this clone has uncommitted changes" not start_n1
 in_clone checkout -q .
@@ -71,6 +72,9 @@ check "and names the place, without the password" output_matches "taking Swarm 0
 n_downloads=$(count_downloads)
 rm -r "my clone/build"
 check "a further server gets it from the first" on_laptop swarmctl node add --method archive --skip-check clock root@n3
+rm n3-bin/swarmctl
+check "one whose programs were removed comes back as itself" output_matches "already in the cluster" \
+	on_laptop swarmctl node add --method archive --skip-check clock root@n3
 check "a second run has nothing to do" output_matches "Every node runs 0.6.0" start root@n1
 mv home first-home && mkdir -p home/bin
 check "a second laptop connects" start --yes root@n1
@@ -84,7 +88,9 @@ in_clone tag -d unpublished >/dev/null
 # The installation on n3 fails until the file is gone.
 publish v2 0.7.0 "$bin/next" "[ \$(uname -n) = n1 ] || [ ! -e $work_dir/apt-fails ]
 LAB=$LAB $lab_script upgrade \$(uname -n) $bin/next"
+mkdir -p home/.local/bin && ln -s "$(readlink home/bin/swarmctl)" home/.local/bin/swarmctl
 check "this laptop lacks a login" output_matches "add --host n3=USER@HOST" not start root@n1
+check "a link from an earlier run leads to the new client too" output_matches client-0.7.0/ readlink home/.local/bin/swarmctl
 check "it is not begun without a yes" output_matches "To agree, add --yes" not start --host n3=root@n3 root@n1
 check "so the nodes are as they were" output_is "n1=0.6.0 n3=0.6.0" versions
 touch apt-fails
@@ -95,7 +101,7 @@ rm n1-bin/swarmctl
 printf '#!/bin/sh\n[ "$1" = info ] || exec %s "$@"\n%s "$@" | sed "s/^Version: .*/Version: 0.7.0/"\n' "$bin/swarmctl" "$bin/swarmctl" |
 	install /dev/stdin n1-bin/swarmctl
 check "so the nodes differ" within 30 output_is "n1=0.7.0 n3=0.6.0" versions
-check "a second run does not call that success" output_matches "not every node runs Swarm 0.7.0 yet" not start root@n1
+check "a second run does not call that success" output_matches "not every node runs Swarm 0.7.0" not start root@n1
 rm apt-fails
 check "with a yes, it finishes the upgrade" output_matches "Every node runs 0.7.0" start --yes root@n1
 check "of both nodes" output_is "n1=0.7.0 n3=0.7.0" versions
