@@ -142,7 +142,8 @@ void service_resume_update(Pb__Service *s, int64_t now_ms)
 	SW_ASSERT(service_update_is_paused(s));
 	bool is_rollback = s->update->state == PB__UPDATE_STATE__ROLLBACK_PAUSED;
 
-	s->update->state = is_rollback ? PB__UPDATE_STATE__ROLLBACK_RUNNING : PB__UPDATE_STATE__UPDATE_RUNNING;
+	s->update->state =
+		is_rollback ? PB__UPDATE_STATE__ROLLBACK_RUNNING : PB__UPDATE_STATE__UPDATE_RUNNING;
 	s->update->started_ms = now_ms;
 	msg_set_str(&s->update->message, is_rollback ? "rollback resumed" : "update resumed");
 }

@@ -336,7 +336,8 @@ static void session_on_text(void *arg, const char *text, size_t n)
 	else if (sw_streq(method_name, "PrepareRollback"))
 		rc = load_job_start(s, id, dashboard_prepare_rollback, message, &err);
 	else if (sw_streq(method_name, "Undo")) /* even its plan may load a release from a backup */
-		rc = check_may_write(s, &err) ?: load_job_start(s, id, dashboard_undo, message, &err);
+		rc = check_may_write(s, &err)
+			     ?: load_job_start(s, id, dashboard_undo, message, &err);
 	else
 		rc = call_start(s, id, method_name, message, &err);
 	if (rc != 0)

@@ -19,7 +19,8 @@ static int read_request(const json_t *request, struct dashboard_undo *ret, struc
 	ret->number = (uint64_t)number;
 	if (key == NULL)
 		return 0;
-	bool is_number = sw_parse_u64(json_string_value(key) ?: "", UINT64_MAX, &ret->confirmed_key);
+	bool is_number =
+		sw_parse_u64(json_string_value(key) ?: "", UINT64_MAX, &ret->confirmed_key);
 
 	if (!is_number || ret->confirmed_key == 0)
 		return sw_fail(err, SW_EINVAL, "key: expected that of a plan");

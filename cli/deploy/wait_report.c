@@ -150,7 +150,8 @@ static char *next_step_of(const struct condition *c)
 }
 
 /* A stack's rollback also takes back the services whose updates have succeeded. */
-static bool would_hide_data(const struct wait_scope *scope, const Pb__Service *failed, const char *step)
+static bool would_hide_data(const struct wait_scope *scope, const Pb__Service *failed,
+			    const char *step)
 {
 	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
 
@@ -186,7 +187,9 @@ static void print_consequences(const struct reporter *out, const struct wait_sco
 		step = next_step_of(&p->condition);
 		if (would_hide_data(scope, s, step)) {
 			free(step);
-			step = sw_asprintf("swarmctl stack data %s", msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL));
+			step = sw_asprintf(
+				"swarmctl stack data %s",
+				msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL));
 		}
 		if (!scope->offers_undo || strstr(step, " rollback ") == NULL)
 			fprintf(out->err, "To %s, run: %s\n", describe_step(s, step), step);

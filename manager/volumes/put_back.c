@@ -387,7 +387,8 @@ static struct put_back make_put_back(struct store_tx *tx, const Pb__DataChange *
 }
 
 /* The set may have groups already, whose operations have begun. */
-static int begin_groups(const struct put_back *p, struct row_set *groups, Pb__StackUndoReply *reply, struct sw_error *err)
+static int begin_groups(const struct put_back *p, struct row_set *groups, Pb__StackUndoReply *reply,
+			struct sw_error *err)
 {
 	size_t n_begun = groups->n;
 
@@ -423,7 +424,8 @@ static bool is_restored(const struct put_back *p, const struct returning *x)
 {
 	const Pb__VolumeGroup *g = copies_find_group(p->tx, x->piece->name);
 
-	return g != NULL && group_is_restoring(g) && !group_find_member(g, x->piece->name)->is_spared;
+	return g != NULL && group_is_restoring(g) &&
+	       !group_find_member(g, x->piece->name)->is_spared;
 }
 
 /* A group goes through one kind of operation at a time. */

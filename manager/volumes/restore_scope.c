@@ -61,7 +61,8 @@ static void add_owners_of(const struct store_tx *tx, const char *member, char **
 	add_users_of(tx, member, owners);
 }
 
-static char *name_others(const struct store_tx *tx, const char *member, const char *stack, void (*add)(const struct store_tx *, const char *, char ***))
+static char *name_others(const struct store_tx *tx, const char *member, const char *stack,
+			 void (*add)(const struct store_tx *, const char *, char ***))
 {
 	sw_autostrv char **owners = NULL;
 	struct sw_buf others = SW_BUF_INIT(4096);
@@ -78,7 +79,8 @@ char *restore_scope_name_others(const struct store_tx *tx, const char *member, c
 	return name_others(tx, member, stack, add_owners_of);
 }
 
-int restore_scope_check_no_other_user(const struct store_tx *tx, const char *member, const char *stack, struct sw_error *err)
+int restore_scope_check_no_other_user(const struct store_tx *tx, const char *member,
+				      const char *stack, struct sw_error *err)
 {
 	sw_autofree char *others = name_others(tx, member, stack, add_users_of);
 	sw_autofree char *shown = member_display_name(member);

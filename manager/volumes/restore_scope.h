@@ -19,4 +19,5 @@ char *restore_scope_name_others(const struct store_tx *tx, const char *member, c
  * Fails if a service outside `stack` uses the data. Who has declared it does not count, because a
  * volume with a `name:` keeps that owner when its project is renamed.
  */
-int restore_scope_check_no_other_user(const struct store_tx *tx, const char *member, const char *stack, struct sw_error *err) SW_MUST_CHECK;
+int restore_scope_check_no_other_user(const struct store_tx *tx, const char *member,
+				      const char *stack, struct sw_error *err) SW_MUST_CHECK;
