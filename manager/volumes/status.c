@@ -180,7 +180,7 @@ static const char *explain_late_backup(const struct store *store, const Pb__Volu
 /* Returns NULL if a backup by hand, the usual next step, could work now. */
 static char *find_step_before_backup(const struct store *store, const Pb__VolumeGroup *g)
 {
-	if (store_node(store, g->primary_id) == NULL || row_node_is_ready(store, g->primary_id))
+	if (row_node_is_ready(store, g->primary_id))
 		return NULL;
 	return sw_asprintf("swarmctl explain %s", row_node_name(store, g->primary_id));
 }
@@ -192,13 +192,15 @@ static void check_backup(const struct alert_search *a, const Pb__VolumeGroup *g)
 	const char *unsaved = find_member_without_backup(g);
 	int64_t since_ms = b->instant_ms != 0 ? b->instant_ms : g->policy_ms;
 	bool is_paused = cluster != NULL && cluster->pause != NULL;
+	/* No backup can be made any more. If a service needs the data, it says so itself. */
+	bool is_gone = store_node(a->store, g->primary_id) == NULL;
 	bool is_overdue = a->now_ms - BACKUP_MARGIN_MS > b->due_ms ||
 			  (a->now_ms > b->due_ms && *b->error != 0);
 	const struct age_text age = age_text(a->now_ms - since_ms);
 	sw_autofree char *better_step = find_step_before_backup(a->store, g);
 
 	check_instant(a, b);
-	if (b->due_ms != 0 && is_overdue && !is_paused)
+	if (b->due_ms != 0 && is_overdue && !is_paused && !is_gone)
 		alert(a, unsaved ?: g->members[0]->name, NULL,
 		      (struct volume_alert){PROBLEM_BACKUP_LATE,
 					    {.age = age.text},

@@ -167,7 +167,8 @@ check "with the end of the output, made harmless" output_matches "the backup of 
 check "but is made, and listed as incomplete" output_matches "all files, of one instant; incomplete: $failure" last_backup
 check "also for the volume" output_matches "$failure" laptop volume backups rules_two
 check "and in the list of data" output_matches "ago, incomplete" laptop stack data rules
-check "status reports it" output_matches "rules_one has an incomplete last backup" laptop status
+# A group goes by the name of the member that was recorded first, which depends on the replica that started first.
+check "status reports it" output_matches "rules_(one|two) has an incomplete last backup" laptop status
 check "a restore would take it, and names the last complete one" \
 	output_matches "rules_one is incomplete .*add \"--snapshot $complete\"" laptop stack restore rules --dry-run
 

@@ -72,7 +72,7 @@ via "$ssh_context" service ls >ls_ssh.out 2>&1 &
 ls_ssh_pid=$!
 check "a context with one address fails plainly" exits_with 4 via tls service ls
 cp "$work_dir/out" ls_tls.out
-check "and names the address" grep -F "can be reached: 192.168.77.1:2377: timed out while connecting. If" ls_tls.out
+check "and names the address" grep -F "can be reached: 192.168.77.1:2377: timed out while connecting. Check that no firewall" ls_tls.out
 check "over ssh, the command says that it waits" within 4 grep "warning: can't reach .* yet" ls_ssh.out
 on_laptop nft delete table inet cut
 check "and then succeeds" wait $ls_ssh_pid

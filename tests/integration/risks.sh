@@ -195,8 +195,7 @@ check "so does the status" output_matches "To return db to its data .*: $undo_co
 sed -i '/stack undo/s/$/ --yes/' "$work_dir/said"
 check "that command works" follow_advice "$undo_command --yes"
 check "the new rows are back" within 20 output_is new inside db_db 'cat /pg/file'
-check "the status asks for a restart" within 20 output_matches "service update --force db_db" not laptop status
-check "which works" laptop service update --force db_db
+check "the update that had paused is no problem any more" within 20 laptop status
 check "it goes" laptop down -v
 ctl n1 node update --availability pause n1 >/dev/null
 

@@ -625,6 +625,11 @@ static void a_late_backup_follows_the_state_of_its_node(void **state)
 	apply("NODE n1 state: NODE_READY");
 	expect_listed("backup-late", "Its node was not available at the last attempt.",
 		      "swarmctl volume backup shop_a");
+	apply(GROUP "primary_id: 77"); /* a node that has been removed */
+	sw_automsg Pb__OverviewReply *reply = status(/* as_leader */ false);
+
+	for (size_t i = 0; i < reply->n_problems; i++)
+		assert_string_not_equal(reply->problems[i]->code, "backup-late");
 	tear_down();
 }
 
