@@ -355,6 +355,31 @@ static int make_dirs(struct managerd *m, struct sw_error *err)
 	return 0;
 }
 
+/*
+ * The child inherits the agent's signal handlers, which write to a pipe that the agent reads. So a
+ * SIGTERM for a manager that has yet to exec would stop the agent instead.
+ */
+static pid_t fork_without_handlers(void)
+{
+	sigset_t all_signals, earlier;
+
+	sigfillset(&all_signals);
+	pthread_sigmask(SIG_SETMASK, &all_signals, &earlier);
+	pid_t pid = fork();
+
+	if (pid != 0) {
+		pthread_sigmask(SIG_SETMASK, &earlier, NULL);
+		return pid;
+	}
+	for (int number = 1; number < NSIG; number++) {
+		struct sigaction action;
+
+		if (sigaction(number, NULL, &action) == 0 && action.sa_handler != SIG_IGN)
+			(void)signal(number, SIG_DFL);
+	}
+	return 0; /* all signals are still blocked */
+}
+
 static pid_t spawn_managerd(struct managerd *m, char **argv)
 {
 	const struct managerd_env *env = &m->env;
@@ -369,7 +394,7 @@ static pid_t spawn_managerd(struct managerd *m, char **argv)
 	if (program_fd < 0)
 		return -1;
 	sigemptyset(&no_signals);
-	pid = fork();
+	pid = fork_without_handlers();
 	if (pid != 0)
 		return pid;
 	setsid();

@@ -112,6 +112,16 @@ int setresuid(uid_t real, uid_t effective, uid_t saved)
 	return failing_call == SETRESUID ? -1 : (int)syscall(SYS_setresuid, real, effective, saved);
 }
 
+/* This replaces libc's too. It stands for a SIGTERM that reaches the child before its exec. */
+static bool is_terminated_early;
+
+pid_t setsid(void)
+{
+	if (is_terminated_early)
+		syscall(SYS_kill, getpid(), SIGTERM);
+	return (pid_t)syscall(SYS_setsid);
+}
+
 static int last_signal;
 
 /* Records the signal. Rejects a pid of 0 or less, which would signal a whole group of processes. */
@@ -596,6 +606,31 @@ static void a_manager_that_cannot_drop_its_privileges_does_not_run(void **state)
 	}
 }
 
+static void agent_on_signal(uv_signal_t *handle, int signal_number)
+{
+	*(int *)handle->data = signal_number;
+}
+
+static void a_signal_for_a_starting_manager_does_not_stop_the_agent(void **state)
+{
+	struct fixture *f = *state;
+	static uv_signal_t handle;
+	static int agents_signal;
+
+	uv_signal_init(&f->loop, &handle);
+	handle.data = &agents_signal;
+	uv_signal_start(&handle, agent_on_signal, SIGTERM);
+	loop_time_freeze();
+	is_terminated_early = true;
+	managerd_start(f->managerd);
+	is_terminated_early = false;
+	LOOP_UNTIL(&f->loop, !has_run_file(f, "manager.pid") || count_starts(f) > 0);
+	uv_run(&f->loop, UV_RUN_NOWAIT);
+	uv_close((uv_handle_t *)&handle, NULL);
+	assert_int_equal(agents_signal, 0);
+	assert_int_equal(count_starts(f), 0);
+}
+
 static void a_pid_file_that_names_no_live_process_is_ignored(void **state)
 {
 	static const char *const contents[] = {"", "nonsense\n", "0\n", "2147483647\n"};
@@ -724,6 +759,8 @@ int main(int argc, char **argv)
 			a_manager_that_cannot_drop_its_privileges_does_not_run, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_pid_file_that_names_no_live_process_is_ignored,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_signal_for_a_starting_manager_does_not_stop_the_agent, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_gets_five_seconds_to_stop, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
