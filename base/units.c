@@ -483,3 +483,20 @@ unsigned edit_distance(const char *a, const char *b)
 	}
 	return d[len_a][len_b];
 }
+
+char *quote_shell_word(const char *word)
+{
+	static const char plain[] =
+		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-/:";
+	const char *quote = word[strspn(word, plain)] == 0 ? "" : "'";
+	struct sw_buf b = SW_BUF_INIT(4 * strlen(word) + 64);
+
+	sw_buf_add_str(&b, quote);
+	for (const char *p = word; *p != 0; p++)
+		if (*p == '\'')
+			sw_buf_add_str(&b, "'\\''");
+		else
+			sw_buf_add_char(&b, *p);
+	sw_buf_add_str(&b, quote);
+	return sw_buf_take(&b);
+}

@@ -56,6 +56,8 @@ bool unit_normalize_number(const char *s, char out[64]);
  * word begins a comment that runs to the end of the line.
  */
 char **split_shell_words(const char *s);
+/** Returns the text as one word of a shell, in quotes only if it needs them. The caller frees it. */
+char *quote_shell_word(const char *word);
 /** As Compose does it: "#" starts no comment, \n and \t are escapes, and $(…) stays in one word. */
 char **split_compose_words(const char *s);
 /** Returns the edit distance between two words, for "did you mean" suggestions. */

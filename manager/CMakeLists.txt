@@ -1,5 +1,5 @@
 sw_library(store DIR store DEPS base proto condition)
-sw_library(overview DIR overview DEPS store sched groups)
+sw_library(overview DIR overview DEPS deploy store sched groups)
 sw_library(data DIR data DEPS deploy store)
 sw_library(sched DIR sched DEPS store data)
 sw_library(orch DIR orch DEPS store)

@@ -67,6 +67,7 @@ enum format_feature {
 	FEATURE_BACKUP_COMMANDS = FORMAT_VERSION(0, 6),  /* x-swarm-before-backup */
 	FEATURE_PROJECT_STANDBYS = FORMAT_VERSION(0, 6), /* and a project's max_pause */
 	FEATURE_UNDO = FORMAT_VERSION(0, 6),             /* and the backup before a deploy */
+	FEATURE_IMAGE_CHECKS = FORMAT_VERSION(0, 6),
 	FEATURE_UNANSWERED_STOP = FORMAT_VERSION(0, 6),
 	FEATURE_LASTING_GUARDS = FORMAT_VERSION(0, 6), /* outlast `run` and partial deploys */
 	FEATURE_WRITTEN_IMAGE_LINES = FORMAT_VERSION(0, 6),

@@ -208,6 +208,8 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 6), &pb__data_place__descriptor, "group_add"},
 	{FORMAT_VERSION(0, 6), &pb__volume_copy__descriptor, "last_user_is_one_off"},
 	{FORMAT_VERSION(0, 6), &pb__cluster__descriptor, "stops_unanswered"},
+	{FORMAT_VERSION(0, 6), &pb__image_check__descriptor, NULL},
+	{FORMAT_VERSION(0, 6), &pb__newer_image__descriptor, NULL},
 	{FORMAT_VERSION(0, 6), &pb__stack__descriptor, "refuses_risks"},
 	{FORMAT_VERSION(0, 6), &pb__stack_generation__descriptor, "files"},
 	{FORMAT_VERSION(0, 6), &pb__stack_generation__descriptor, "refuses_risks"},

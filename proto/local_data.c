@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "base/units.h"
 #include "proto/anonymous_volumes.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
@@ -412,20 +413,9 @@ const char *tie_noun(const char *name)
 
 char *tie_quote(const char *tie_name)
 {
-	static const char plain[] =
-		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-/:";
 	sw_autofree char *name = member_display_name(tie_name);
-	const char *quote = name[strspn(name, plain)] == 0 ? "" : "'";
-	struct sw_buf b = SW_BUF_INIT(4 * strlen(name) + 64);
 
-	sw_buf_add_str(&b, quote);
-	for (const char *p = name; *p != 0; p++)
-		if (*p == '\'')
-			sw_buf_add_str(&b, "'\\''");
-		else
-			sw_buf_add_char(&b, *p);
-	sw_buf_add_str(&b, quote);
-	return sw_buf_take(&b);
+	return quote_shell_word(name);
 }
 
 char *tie_command(const char *subcommand, const char *name)

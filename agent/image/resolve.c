@@ -39,6 +39,7 @@ struct resolution { /* one Resolve call */
 	atomic_bool expired;
 	struct img_store *store;
 	char *image_id; /* see ResolveRequest */
+	bool wants_only_digest;
 	char *digest;
 	char **platforms;
 	struct sw_error platforms_error;
@@ -109,7 +110,7 @@ static int resolve_image(struct rpc_thread *thread, struct sw_error *err)
 		if (rc == SW_EUNAVAIL && is_refusal(err)) /* a call carries only the code */
 			rc = err->code = SW_ENOTFOUND;
 	}
-	if (rc == 0)
+	if (rc == 0 && !r->wants_only_digest)
 		resolve_platforms(r, &ref);
 	img_ref_fini(&ref);
 	return rc ?: send_resolution(r, err);
@@ -221,6 +222,7 @@ void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	r->query.thread = (struct rpc_thread){work, resolution_free};
 	r->store = env->store;
 	r->image_id = sw_strdup(request->image_id);
+	r->wants_only_digest = request->wants_only_digest;
 	r->query.registries = env->registries;
 	r->query.name = sw_strdup(request->name);
 	r->query.auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;

@@ -23,7 +23,7 @@
 
 enum { MAX_UPDATE_ATTEMPTS = 8 };
 /* The leader gives a post 30 s, and may have to finish another one first. */
-enum { TEST_POST_TIMEOUT_MS = 70000 };
+enum { TEST_POST_TIMEOUT_MS = 70000, IMAGE_CHECK_TIMEOUT_MS = 120000 };
 
 static int set_history_limit(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
@@ -140,6 +140,27 @@ static int set_unanswered(Pb__Cluster *c, const char *value, struct sw_error *er
 	if (!sw_streq(value, "stop") && !sw_streq(value, "continue"))
 		return sw_fail(err, SW_EINVAL, "expected stop or continue, not \"%s\"", value);
 	c->stops_unanswered = sw_streq(value, "stop");
+	return 0;
+}
+
+static int set_image_check(Pb__Cluster *c, const char *value, struct sw_error *err)
+{
+	bool is_now = sw_streq(value, "now");
+
+	if (!is_now && !sw_streq(value, "daily") && !sw_streq(value, "off"))
+		return sw_fail(err, SW_EINVAL, "expected daily, off or now, not \"%s\"", value);
+	if (c->image_check == NULL)
+		c->image_check = msg_new(&pb__image_check__descriptor);
+	if (is_now && c->image_check->is_off)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"the check is off: first run \"swarmctl update --image-check daily\"");
+	if (is_now && c->pause != NULL)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"a restored cluster asks no registry until \"swarmctl cluster resume\"");
+	c->image_check->is_off = sw_streq(value, "off");
+	c->image_check->is_requested = is_now;
 	return 0;
 }
 
@@ -388,6 +409,7 @@ static const struct {
 	{"data-format-upgrade", set_format_upgrade},
 	{"autolock", set_autolock},
 	{"unanswered", set_unanswered},
+	{"image-check", set_image_check},
 	{"encrypt-ingress", set_encrypt_ingress},
 	{"entry-address", clear_entry_addresses},
 	{"entry-address", add_entry_address},
@@ -467,6 +489,9 @@ static int try_update(struct cli *cli, struct sw_error *err)
 	if (rc == 0 && cluster_reply->cluster->stops_unanswered)
 		rc = format_require(format_version_of_cluster(cluster_reply->cluster),
 				    FEATURE_UNANSWERED_STOP, "--unanswered stop", err);
+	if (rc == 0 && cluster_reply->cluster->image_check != NULL)
+		rc = format_require(format_version_of_cluster(cluster_reply->cluster),
+				    FEATURE_IMAGE_CHECKS, "--image-check", err);
 	if (rc == 0) {
 		request.cluster = cluster_reply->cluster;
 		rc = client_call(client, METHOD_ClusterUpdate, &request.base, &update_reply, err);
@@ -537,6 +562,43 @@ static int report_test_posts(struct cli *cli, struct sw_error *err)
 	return 0;
 }
 
+static bool is_image_check_pending(const Pb__Cluster *c)
+{
+	return c->image_check != NULL && c->image_check->is_requested;
+}
+
+/* Waits for the check that `--image-check now` has asked for, and says how far it got. */
+static int report_image_check(struct cli *cli, struct sw_error *err)
+{
+	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
+	uint64_t deadline_ms = sw_mono_ms() + IMAGE_CHECK_TIMEOUT_MS;
+	sw_automsg Pb__ClusterReply *r = NULL;
+	struct client *client;
+
+	fflush(stdout);
+	do {
+		client_backoff_sleep(&backoff);
+		msg_cleanup(&r);
+		if (get_cluster(cli, &client, &r, err) != 0)
+			return err->code;
+	} while (is_image_check_pending(r->cluster) && sw_mono_ms() < deadline_ms);
+	const Pb__ImageCheck *check = r->cluster->image_check;
+
+	if (is_image_check_pending(r->cluster))
+		return sw_fail(
+			err, SW_ETIMEOUT,
+			"the check of images is still running; \"swarmctl status\" will list "
+			"what it finds");
+	if (check == NULL || check->is_off)
+		return sw_fail(err, SW_ECANCELED, "somebody has turned the check of images off");
+	printf("Tags compared with their registries: %u of %u. \"swarmctl status\" lists any newer "
+	       "images.\n",
+	       check->tags - check->unanswered_tags, check->tags);
+	if (check->unanswered_tags > 0)
+		return sw_fail(err, SW_EPRECOND, "could not check %s", check->error);
+	return 0;
+}
+
 static bool changes_routes(const struct cli *cli)
 {
 	static const char *const options[] = {"http-ports", "http-labels", "encrypt-ingress"};
@@ -602,6 +664,9 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 		return rc;
 	if (cli_flag_is_on(cli, "autolock") && cmd_unlock_key(cli, err) != 0)
 		return err->code;
+	if (sw_streq(cli_option_value(cli, "image-check") ?: "", "now") &&
+	    (rc = report_image_check(cli, err)) != 0)
+		return rc;
 	return waits ? await_routes(cli, err) : 0;
 }
 

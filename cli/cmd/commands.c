@@ -87,6 +87,8 @@ static const struct cli_option join_options[] = {
 		{"autolock", 0, NULL, "Require an unlock key to start a manager after a reboot"}, \
 		{"unanswered", 0, "ACTION",                                                       \
 		 "When a question's countdown ends: continue (default) or stop"},                 \
+		{"image-check", 0, "WHEN",                                                        \
+		 "Look for newer images of deployed tags: daily (default), off or now"},          \
 		{"cert-expiry", 0, "DURATION",                                                    \
 		 "Validity period of node certificates (default 2160h)"},                         \
 	{                                                                                         \

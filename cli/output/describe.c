@@ -27,7 +27,8 @@ static char *json_field_name(const char *field)
 		if (sw_streq(p, "_ms") &&
 		    (sw_ends_with(field, "created_ms") || sw_ends_with(field, "updated_ms") ||
 		     sw_ends_with(field, "expires_ms") || sw_ends_with(field, "state_ms") ||
-		     sw_ends_with(field, "format_upgrade_ms") || sw_streq(field, "backup_ms"))) {
+		     sw_ends_with(field, "format_upgrade_ms") || sw_streq(field, "backup_ms") ||
+		     sw_streq(field, "checked_ms"))) {
 			sw_buf_add_str(&b, "At");
 			break;
 		}

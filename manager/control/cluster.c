@@ -74,6 +74,15 @@ static bool has_same_pools(const Pb__Cluster *a, const Pb__Cluster *b)
 	return i == a->n_address_pools && i == b->n_address_pools;
 }
 
+/* The result of the last check is the leader's to write. */
+static void copy_image_check_settings(Pb__Cluster *to, const Pb__ImageCheck *from)
+{
+	if (to->image_check == NULL)
+		to->image_check = msg_new(&pb__image_check__descriptor);
+	to->image_check->is_off = from->is_off;
+	to->image_check->is_requested = from->is_requested;
+}
+
 /*
  * Copies the fields that an operator may change. Existing networks keep their subnets, even if the
  * address pools change.
@@ -99,6 +108,8 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 		msg_cleanup(&to->entry);
 		to->entry = msg_clone(&from->entry->base);
 	}
+	if (from->image_check != NULL) /* likewise */
+		copy_image_check_settings(to, from->image_check);
 	while (to->n_webhooks > 0)
 		msg_free(&to->webhooks[--to->n_webhooks]->base);
 	for (size_t i = 0; i < from->n_webhooks; i++)
@@ -133,6 +144,8 @@ static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *req
 		msg_free((ProtobufCMessage *)take_ptr(&old_copy->entry));
 	if (requested->entry_state == NULL)
 		msg_free((ProtobufCMessage *)take_ptr(&old_copy->entry_state));
+	if (requested->image_check == NULL)
+		msg_free((ProtobufCMessage *)take_ptr(&old_copy->image_check));
 	if (requested->pause == NULL)
 		msg_free((ProtobufCMessage *)take_ptr(&old_copy->pause));
 	if (requested->n_held_stack_ids == 0)

@@ -6,6 +6,7 @@
 
 #include "base/id.h"
 #include "base/mem.h"
+#include "manager/control/image_checker.h"
 #include "manager/control/kept.h"
 
 static void control_on_store_change(void *arg, const struct store_change *change, uint64_t index)
@@ -17,6 +18,7 @@ static void control_on_store_change(void *arg, const struct store_change *change
 	ctl_end_calls_to_failed_disk(c, change);
 	ctl_image_copies_on_change(c, change);
 	kept_saves_on_change(c->kept_saves, change);
+	image_checker_on_change(c->image_checker, change);
 	if (change->kind == PB__KIND__KIND_TASK || change->kind == PB__KIND__KIND_NODE)
 		ctl_logs_on_change(c);
 }
@@ -39,6 +41,7 @@ struct control *control_new(const struct control_env *env)
 	ctl_image_copies_init(c);
 	login_trials_init(c);
 	c->kept_saves = kept_saves_new(c);
+	c->image_checker = image_checker_new(c);
 	c->store_watcher = (struct store_watcher){
 		.on_change = control_on_store_change, .on_reset = control_on_store_reset, .arg = c};
 	store_watch(env->store, &c->store_watcher);
@@ -51,6 +54,7 @@ void control_set_is_leader(struct control *c, bool is_leader)
 		return;
 	kept_saves_set_is_leader(c, is_leader);
 	login_trials_set_is_leader(c, is_leader);
+	image_checker_set_is_leader(c->image_checker, is_leader);
 	if (is_leader)
 		ctl_image_copies_check_soon(c);
 }
@@ -65,6 +69,7 @@ static void control_on_closed(struct sw_refcount *refcount)
 	ordered_map_fini(&c->image_copies.pulls);
 	login_trials_fini(c);
 	kept_saves_free(c->kept_saves);
+	image_checker_free(c->image_checker);
 	free(c);
 	cb(arg);
 }
@@ -83,6 +88,7 @@ void control_close(struct control *c, void (*cb)(void *), void *arg)
 	ctl_logs_close(c);
 	ctl_image_copies_close(c);
 	login_trials_close(c);
+	image_checker_close(c->image_checker);
 	sw_refcount_call_when_zero(&c->refcount, control_on_closed);
 }
 

@@ -50,7 +50,7 @@ struct control *control_new(const struct control_env *env);
  * reason, and the callers of those under way are told.
  */
 void control_set_outage(struct control *c, const char *reason);
-/** Only the leader saves the state to the targets that keep it, copies images and tries logins. */
+/** Only the leader saves the state to the targets that keep it, copies and checks images, and tries logins. */
 void control_set_is_leader(struct control *c, bool is_leader);
 /** Ends the log streams, which would otherwise delay closing the server. */
 void control_end_log_streams(struct control *c);

@@ -41,6 +41,7 @@ struct control {
 	struct image_copies image_copies;
 	struct login_trials login_trials;
 	struct kept_saves *kept_saves;
+	struct image_checker *image_checker;
 	struct sw_strmap registry_answers;  /* by a tag's full name (image_tags.c) */
 	struct ordered_map volume_progress; /* by the ID of a group (volume_groups.c) */
 	void (*on_closed)(void *);
@@ -146,6 +147,8 @@ void image_name_batch_apply(struct image_name_batch *batch, struct store_tx *tx,
 
 /* resolve.c */
 void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/** Returns the cluster's logins to try for the image, or "". The caller frees the result. */
+char *ctl_logins_for_image(const struct store *s, const char *image);
 /** Pins a tag that only this cluster has. Otherwise a node would run its own, older build of it. */
 void ctl_pin_built_image(const struct store *s, Pb__ContainerSpec *container);
 

@@ -110,20 +110,27 @@ static const Pb__Image *find_image(const struct resolve_call *call, const char *
 	return !scope_image_is_built(image) && may_use_logins(call, name) ? image : NULL;
 }
 
+char *ctl_logins_for_image(const struct store *s, const char *image)
+{
+	sw_autostrv char **names = registry_login_names(image);
+	char *logins = NULL;
+
+	for (char **name = names; *name != NULL; name++) {
+		const Pb__Registry *r =
+			(const Pb__Registry *)store_find_by_name(s, PB__KIND__KIND_REGISTRY, *name);
+
+		if (r != NULL)
+			registry_logins_append(&logins, r->spec->auth);
+	}
+	return logins != NULL ? logins : sw_strdup("");
+}
+
 /* Returns the logins to try, or "". The caller frees the result. */
 static char *credentials_for(const struct resolve_call *call, const Pb__ImageToResolve *image)
 {
-	sw_autostrv char **names = registry_login_names(image->name);
-	char *logins = NULL;
-
-	for (char **name = names; *image->auth == 0 && *name != NULL; name++) {
-		const Pb__Registry *r = (const Pb__Registry *)store_find_by_name(
-			call->control->env.store, PB__KIND__KIND_REGISTRY, *name);
-
-		if (r != NULL && may_use_logins(call, image->name))
-			registry_logins_append(&logins, r->spec->auth);
-	}
-	return logins != NULL ? logins : sw_strdup(image->auth);
+	if (*image->auth != 0 || !may_use_logins(call, image->name))
+		return sw_strdup(image->auth);
+	return ctl_logins_for_image(call->control->env.store, image->name);
 }
 
 /*

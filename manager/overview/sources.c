@@ -32,6 +32,7 @@ static void (*const sources[])(struct survey *) = {
 	survey_leader_troubles,
 	survey_node_troubles,
 	survey_webhooks,
+	survey_newer_images,
 };
 
 /* ---- the list ---- */

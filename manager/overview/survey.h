@@ -67,3 +67,4 @@ void survey_entry_hook(struct survey *sv);
 void survey_leader_troubles(struct survey *sv);
 void survey_node_troubles(struct survey *sv);
 void survey_webhooks(struct survey *sv);
+void survey_newer_images(struct survey *sv);

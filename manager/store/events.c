@@ -403,7 +403,7 @@ int events_validate_name(const char *name, struct sw_error *err)
 		{"volume", "create remove left_behind move move_failed promote restore "
 			   "restore_failed keep backup backup_failed adopt takeover went_back "
 			   "one_disk two_disks differs"},
-		{"registry", "create remove"},
+		{"registry", "create remove newer_image"},
 		{"operator", "create remove renew"},
 		{"cluster", "update upgrade recover entry"},
 		{"alert", "begin change end"},

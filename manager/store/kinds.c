@@ -169,6 +169,7 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 					&pb__data_change__descriptor,
 					NULL,
 					{{data_change_project_hash}}},
+	[PB__KIND__KIND_NEWER_IMAGE] = {"newer image", &pb__newer_image__descriptor, NULL},
 };
 
 #define X(KIND, name, type)                                                \

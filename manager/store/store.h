@@ -50,9 +50,10 @@
 	X(VOLUME_GROUP, volume_group, Pb__VolumeGroup)             \
 	X(BACKUP_TARGET, backup_target, Pb__BackupTarget)          \
 	X(ALERT, alert, Pb__Alert)                                 \
-	X(IMAGE_TAG, image_tag, Pb__ImageTag)
+	X(IMAGE_TAG, image_tag, Pb__ImageTag)                      \
+	X(NEWER_IMAGE, newer_image, Pb__NewerImage)
 
-#define STORE_KIND_COUNT (PB__KIND__KIND_DATA_CHANGE + 1)
+#define STORE_KIND_COUNT (PB__KIND__KIND_NEWER_IMAGE + 1)
 
 /**
  * The first fields of every object (checked against each type at compile time). `version` is the

@@ -424,6 +424,16 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .cause = "A move from Docker was interrupted, so the project may run on neither "
 			  "side.",
 		 .remedy = "Run the command again, or add --back to return the project to Docker."},
+	[PROBLEM_NEWER_IMAGE] =
+		{"newer-image", ABOUT_PROJECT, SEVERITY(NOTICE), KEY_BY_TITLE,
+		 .title = "A newer image exists for {PROJECT}",
+		 .next_step = "swarmctl up -p {PROJECT} --pull always --dry-run",
+		 .cause =
+			 "The daily check has found that a tag names another image in its registry "
+			 "than the one that is deployed. This raises no alert.",
+		 .remedy = "Read the plan, and deploy when it suits you. Swarm updates nothing by "
+			   "itself.",
+		 .is_remark = true, .raises_no_alert = true},
 
 	/* Nodes. Those with the same problem share one entry. */
 	[PROBLEM_NODE_DOWN] =

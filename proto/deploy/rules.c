@@ -9,6 +9,7 @@ static const struct deploy_rules compose_rules = {
 	.keeps_unselected = true,
 	.joins_outside_networks = true,
 	.routes_through_first_interface = true,
+	.is_deployed_by_up = true,
 	.are_kept = true,
 	.updates_networks = true,
 	.labels_resources = true,

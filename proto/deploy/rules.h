@@ -18,6 +18,7 @@ struct deploy_rules {
 	bool routes_through_first_interface;
 
 	/* Only the managers ask for these. */
+	bool is_deployed_by_up; /* so advice names that command, and not `stack deploy` */
 	bool are_kept;          /* for a caller that can't choose rules (kept_rules.h) */
 	bool updates_networks;  /* or refuses a change, where a stack's keeps the old definition */
 	bool labels_resources;  /* gives networks and volumes the labels that Compose would */

@@ -13,6 +13,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
 #include "manager/overview/alerts.h"
+#include "manager/overview/image_check.h"
 #include "manager/overview/overview.h"
 #include "proto/adopt_record.h"
 #include "proto/condition/problems.h"
@@ -233,6 +234,15 @@ static void find_data_on_n2(void)
 				sw_id_format(held_data_key("shop_a")).text));
 }
 
+static void move_the_tag(void)
+{
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	image_check_record_answer(tx, &w->rand, (char *[]){"db:1@sha256:1", NULL}, "sha256:2");
+	commit(w, tx);
+	store_tx_free(tx);
+}
+
 static void begin_to_adopt(void)
 {
 	sw_automsg Pb__AdoptRecord *record = msg_text_read(
@@ -407,6 +417,9 @@ static const struct problem_case {
 	 "} }"},
 	{"adoption-unfinished", "The move of wiki is unfinished", BY_TITLE, "wiki", "",
 	 begin_to_adopt},
+	{"newer-image", "A newer image exists for shop", NOT_IN_0_4, "shop shop_db",
+	 IN_FORMAT_0_6 "SERVICE shop spec { task { container { image: \"db:1@sha256:1\" } } }",
+	 move_the_tag},
 	{"node-down", "n2 is down", BY_NODES, "n2", DOWN("n2")},
 	{"node-disk-failed", "n2 cannot write to its disk", BY_NODES, "n2",
 	 FAULT("FAULT_DISK_FAILED", "cannot write to its disk")},

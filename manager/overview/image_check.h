@@ -1,0 +1,38 @@
+/**
+ * The rules of the daily check for newer images: when it is due, which tags it asks about, and what
+ * an answer means. manager/control/image_checker.h does the asking, and newer_images.c makes the
+ * notices. This module does no I/O.
+ *
+ * A finding belongs to the exact reference that was deployed before the registry was asked. So a
+ * deploy of another image ends its notice at once, and a rollback brings it back.
+ */
+#pragma once
+
+#include "base/rand.h"
+#include "base/strmap.h"
+#include "manager/store/tx.h"
+
+bool image_check_is_due(const struct store *s, int64_t now_ms);
+
+/** Returns the service's image as NAME:TAG@DIGEST, or NULL if the service does not follow a tag. */
+const char *image_check_reference_of(const Pb__Service *s);
+/** Returns what the last check has found for the service's image, or NULL. */
+const Pb__NewerImage *image_check_find(const struct store *store, const Pb__Service *s);
+
+/**
+ * Maps the full name of each tag to ask about to a string vector of the references that are
+ * deployed under it. Free the result with image_check_free_tags.
+ */
+struct sw_strmap image_check_list_tags(const struct store *s);
+void image_check_free_tags(struct sw_strmap *tags);
+
+/** Records that the tag of these references has `digest`. Adds one event if that is news. */
+void image_check_record_answer(struct store_tx *tx, struct sw_rand *rand, char *const *references,
+			       const char *digest);
+
+struct image_check_result {
+	uint32_t n_tags, n_unanswered;
+	struct sw_error first_failure;
+};
+/** Records the end of a check, and forgets the findings about images that no service has. */
+void image_check_record_end(struct store_tx *tx, const struct image_check_result *result);
