@@ -37,6 +37,13 @@ void kept_pace_note_end(struct kept_pace *pace, bool is_complete, uint64_t mono_
 	pace->ended_ms = mono_ms;
 }
 
+bool kept_record_hides_change(const Pb__Cluster *cluster, const Pb__BackupTarget *target,
+			      const struct kept_pace *pace)
+{
+	return is_active(cluster, target) && pace->has_changes &&
+	       outcome_of(target)->changed_ms == 0;
+}
+
 bool kept_is_daily_due(const Pb__BackupTarget *target, int64_t wall_ms)
 {
 	int64_t age_ms = wall_ms - outcome_of(target)->saved_ms;

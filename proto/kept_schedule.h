@@ -25,6 +25,9 @@ void kept_pace_note_end(struct kept_pace *pace, bool is_complete, uint64_t mono_
 /** How long it is until the next attempt, which may be 0 or KEPT_NEVER. */
 uint64_t kept_delay_ms(const Pb__Cluster *cluster, const Pb__BackupTarget *target,
 		       const struct kept_pace *pace, uint64_t mono_ms, int64_t wall_ms);
+/** Whether a change waits for its save while the target's record still looks up to date. */
+bool kept_record_hides_change(const Pb__Cluster *cluster, const Pb__BackupTarget *target,
+			      const struct kept_pace *pace);
 /** Whether a day has passed since the last success, or the clock has been set back before it. */
 bool kept_is_daily_due(const Pb__BackupTarget *target, int64_t wall_ms);
 

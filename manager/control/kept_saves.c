@@ -155,8 +155,19 @@ static void keeper_on_announced(void *arg, int rc, const struct sw_error *err)
 	sw_refcount_release(&c->refcount);
 }
 
+static void keeper_on_marked(void *arg, int rc, const struct sw_error *err)
+{
+	struct keeper *k = arg;
+
+	(void)err;
+	k->is_proposing = false;
+	look_soon(k->saves, rc == 0 ? 0 : CONFLICT_DELAY_MS);
+	sw_refcount_release(&k->saves->control->refcount);
+}
+
 /* Once this is committed, the state is known to be the latest, and this manager to be the leader. */
-static void announce_attempt(struct keeper *k)
+static void mark_as_unsaved(struct keeper *k,
+			    void (*cb)(void *arg, int rc, const struct sw_error *err))
 {
 	struct store_tx *tx = new_tx(k->saves->control);
 	Pb__KeptState *record = edit_record(tx, k->target_id);
@@ -164,7 +175,7 @@ static void announce_attempt(struct keeper *k)
 	if (record->changed_ms == 0)
 		record->changed_ms = store_tx_now(tx);
 	k->is_proposing = true;
-	propose(k->saves->control, tx, keeper_on_announced, k);
+	propose(k->saves->control, tx, cb, k);
 }
 
 /* ---- the targets ---- */
@@ -252,10 +263,16 @@ static uint64_t advance(struct keeper *k)
 		kept_delay_ms(store_cluster(c->env.store), target_of(k), &k->pace, sw_mono_ms(),
 			      c->env.proposer.wall_ms(c->env.proposer.arg));
 
-	if (delay_ms > 0)
-		return delay_ms;
-	announce_attempt(k);
-	return KEPT_NEVER;
+	if (delay_ms == 0) {
+		mark_as_unsaved(k, keeper_on_announced);
+		return KEPT_NEVER;
+	}
+	/* Somebody may give up the cluster as soon as the list of targets says that it is saved. */
+	if (kept_record_hides_change(store_cluster(c->env.store), target_of(k), &k->pace)) {
+		mark_as_unsaved(k, keeper_on_marked);
+		return KEPT_NEVER;
+	}
+	return delay_ms;
 }
 
 static void remove_idle_keepers(struct kept_saves *saves)

@@ -201,6 +201,19 @@ static uint64_t delay(const struct world *w, uint64_t mono_ms, int64_t wall_ms)
 	return kept_delay_ms(&w->cluster, &w->target, &w->pace, mono_ms, wall_ms);
 }
 
+static void a_waiting_change_is_recorded_once(void **state)
+{
+	struct world w;
+
+	(void)state;
+	world_init(&w);
+	assert_false(kept_record_hides_change(&w.cluster, &w.target, &w.pace));
+	kept_pace_note_change(&w.pace, 0);
+	assert_true(kept_record_hides_change(&w.cluster, &w.target, &w.pace));
+	w.kept.changed_ms = NOW_MS;
+	assert_false(kept_record_hides_change(&w.cluster, &w.target, &w.pace));
+}
+
 static void saves_at_once_and_daily(void **state)
 {
 	struct world w;
@@ -301,6 +314,7 @@ int main(void)
 		cmocka_unit_test(states_are_thinned_out),
 		cmocka_unit_test(parts_stay_while_any_origin_needs_them),
 		cmocka_unit_test(image_is_found_and_checked),
+		cmocka_unit_test(a_waiting_change_is_recorded_once),
 		cmocka_unit_test(saves_at_once_and_daily),
 		cmocka_unit_test(bursts_of_changes_are_bounded),
 		cmocka_unit_test(failures_back_off_until_a_change),
