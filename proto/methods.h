@@ -12,6 +12,8 @@
 #include "proto/role.h"
 #include "proto/signatures.h"
 
+#include <string.h>
+
 #define CONTROL_PATH "/swarm.v1.Control/"
 
 /* Masks of enum rpc_role. */
@@ -25,10 +27,14 @@ enum {
 /**
  * A method is in the audit trail unless it is open to read-only operators. Of those that are, the trail
  * has the refusals, and the requests that such an operator could not make.
+ *
+ * TaskImage is closed to them because an image has variables. It is still only an inspection, which
+ * each list of containers causes, so the trail has only its refusals too.
  */
-static inline bool control_method_is_audited(unsigned callers)
+static inline bool control_method_is_audited(const char *path, unsigned callers)
 {
-	return (callers & RPC_ROLE_VIEWER) == 0;
+	return strncmp(path, CONTROL_PATH, strlen(CONTROL_PATH)) == 0 &&
+	       (callers & RPC_ROLE_VIEWER) == 0 && strcmp(path, CONTROL_PATH "TaskImage") != 0;
 }
 
 /*

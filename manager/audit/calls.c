@@ -187,6 +187,7 @@ struct audited_call {
 	enum rpc_role role;
 	bool needs_line; /* even if it is not refused */
 	bool names_foreign_object;
+	bool is_polled;
 };
 
 static char *host_of(const struct rpc_peer *peer)
@@ -209,8 +210,7 @@ static void *call_on_begin(void *arg, const struct rpc_peer *peer, const struct 
 	call->role = peer->role;
 	call->name = sw_strdup(rights_of(call->env->store, peer->role, peer->name).name);
 	call->host = host_of(peer);
-	call->needs_line = sw_skip_prefix(method->path, CONTROL_PATH) != NULL &&
-			   control_method_is_audited(method->roles);
+	call->needs_line = control_method_is_audited(method->path, method->roles);
 	return call;
 }
 
@@ -224,13 +224,18 @@ static void call_on_request(void *arg, const void *p, size_t n)
 		&rights, strrchr(call->method->path, '/') + 1, request);
 	call->needs_line |= request == NULL || request_needs_write_access(request);
 	call->object = describe_request(call->env->store, request);
+	/* Docker's GET /swarm has the join tokens, whether or not its client wants them. */
+	call->is_polled = request != NULL &&
+			  request->descriptor == &pb__join_token_request__descriptor &&
+			  !((const Pb__JoinTokenRequest *)request)->rotate;
 }
 
 static void record(struct audited_call *call, const char *result)
 {
-	trail_add(call->env->trail, &(struct trail_entry){call->name, call->host,
-							  strrchr(call->method->path, '/') + 1,
-							  call->object ?: "", result});
+	trail_add(call->env->trail,
+		  &(struct trail_entry){call->name, call->host,
+					strrchr(call->method->path, '/') + 1, call->object ?: "",
+					result, call->is_polled});
 	call->needs_line = false;
 }
 

@@ -282,13 +282,15 @@ static bool spend_budget(struct trail *t, const struct trail_entry *e)
 		{TRAIL_CALLS_PER_MINUTE, TRAIL_CALLS_BURST},
 		{TRAIL_REFUSALS_PER_MINUTE, TRAIL_REFUSALS_BURST}};
 	bool is_refusal = sw_streq(e->result, TRAIL_REFUSED);
-	sw_autofree char *key = sw_asprintf("%d %s", is_refusal, e->name);
+	const struct sw_rate_limit limit = limits[is_refusal || e->is_polled];
+	sw_autofree char *key =
+		sw_asprintf("%d %d %s", is_refusal, e->is_polled && !is_refusal, e->name);
 	struct sw_rate *rate = sw_strmap_get(&t->budgets, key) ?: sw_new(struct sw_rate);
 
 	sw_strmap_set(&t->budgets, key, rate);
-	if (sw_rate_left(rate, limits[is_refusal], budget_clock(t)) == 0)
+	if (sw_rate_left(rate, limit, budget_clock(t)) == 0)
 		return false;
-	sw_rate_use(rate, limits[is_refusal], budget_clock(t), 1);
+	sw_rate_use(rate, limit, budget_clock(t), 1);
 	return true;
 }
 

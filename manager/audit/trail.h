@@ -17,6 +17,8 @@ enum { TRAIL_READ_TIMEOUT_MS = 20000 };
 /** The strings may hold anything. */
 struct trail_entry {
 	const char *name, *address, *method, *object, *result;
+	/* Tools repeat such a call, so it has an allowance of its own, as large as that for refusals. */
+	bool is_polled;
 };
 
 struct trail;

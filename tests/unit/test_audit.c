@@ -184,6 +184,8 @@ static void a_line_names_the_object_and_has_no_contents(void **state)
 		{"Volumes", "", ""},
 		{"Volumes", "remove: \"a\" remove: \"b\" remove: \"c\" remove: \"d\"",
 		 "ann Volumes ok 1 remove=a remove=b remove=c (more)\n"},
+		{"TaskImage", "image: \"i\"", ""},
+		{"TaskImage", "image: \"i\"", "ann TaskImage refused 1 \n", SW_EDENIED},
 		{"List", "ref: \"web\"", ""},
 		{"List", "ref: \"web\"", "ann List refused 1 web\n", SW_EDENIED},
 		{"StackRemove", "ref: \"a\\n{} (dry_run)\033\377\"",
@@ -217,7 +219,22 @@ static void every_write_and_every_call_into_a_task_is_recorded(void **state)
 	for (size_t i = 0; i < SW_COUNT(names); i++)
 		call(names[i], "", 0);
 	read_all("ann", 0, 0);
-	assert_int_equal(seen.n_rows, SW_COUNT(names));
+	assert_int_equal(seen.n_rows, SW_COUNT(names) - 1 /* TaskImage */);
+}
+
+static void polling_the_join_tokens_blurs_no_other_line(void **state)
+{
+	for (int i = 0; i < TRAIL_CALLS_BURST + 1; i++)
+		call("JoinTokenGet", "role: MANAGER", 0);
+	advance(1);
+	call("SecretRemove", "ref: \"a\"", 0);
+	call("SecretRemove", "ref: \"b\"", 0);
+	call("JoinTokenGet", "role: MANAGER rotate: true", 0);
+	assert_string_equal(read_all("ann", sw_wall_ms(), 0),
+			    "ann SecretRemove ok 1 a\nann SecretRemove ok 1 b\n"
+			    "ann JoinTokenGet ok 1 (rotate) (MANAGER)\n");
+	read_all("ann", 0, 0);
+	assert_int_equal(seen.n_calls, TRAIL_CALLS_BURST + 4);
 }
 
 static void lines_are_selected_and_outlive_a_restart(void **state)
@@ -302,6 +319,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_line_names_the_object_and_has_no_contents),
 		TEST(every_write_and_every_call_into_a_task_is_recorded),
+		TEST(polling_the_join_tokens_blurs_no_other_line),
 		TEST(lines_are_selected_and_outlive_a_restart),
 		TEST(a_flood_is_counted_and_costs_others_nothing),
 		TEST(a_hung_disk_leaves_a_gap_that_counts_the_lost_calls),
