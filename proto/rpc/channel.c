@@ -380,6 +380,7 @@ static void connect_now(struct rpc_channel *c)
 	sw_timer_stop(&c->retry_timer);
 	conn->channel = c;
 	conn->max_message_bytes = c->options.max_message_bytes;
+	conn->is_narrow = c->options.is_narrow;
 	conn->is_unix = path != NULL || c->options.dial != NULL;
 	snprintf(conn->address, sizeof conn->address, "%s", c->address);
 	conn->connect_req.data = conn;

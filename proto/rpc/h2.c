@@ -174,6 +174,8 @@ static nghttp2_session_callbacks *new_session_callbacks(void)
 
 static unsigned max_streams(const struct conn *c)
 {
+	if (c->peer.role == RPC_ROLE_MANAGER || c->peer.role == RPC_ROLE_LOCAL)
+		return RPC_MAX_TRUSTED_STREAMS;
 	return c->peer.role == RPC_ROLE_NONE ? RPC_MAX_ANONYMOUS_STREAMS : RPC_MAX_STREAMS;
 }
 
@@ -206,7 +208,8 @@ int h2_start(struct conn *c)
 void h2_send_settings(struct conn *c)
 {
 	const nghttp2_settings_entry settings[] = {
-		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, RPC_STREAM_WINDOW_BYTES},
+		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
+		 c->is_narrow ? RPC_NARROW_WINDOW_BYTES : RPC_STREAM_WINDOW_BYTES},
 		{NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, RPC_MAX_HEADER_BYTES},
 		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, max_streams(c)},
 		{NGHTTP2_SETTINGS_ENABLE_PUSH, 0}, /* must be last: servers omit it */

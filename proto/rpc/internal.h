@@ -28,6 +28,10 @@ enum {
 	RPC_STREAM_WINDOW_BYTES = 1 << 20, /* HTTP/2 flow-control window of a stream */
 	RPC_CONN_WINDOW_BYTES = 4 << 20,   /* HTTP/2 flow-control window of a connection */
 	RPC_MAX_STREAMS = 1000,            /* concurrent calls per connection */
+	/* The same for a manager or a local program, which follow logs for many clients. */
+	RPC_MAX_TRUSTED_STREAMS = 16384,
+	/* A stream's window on a narrow channel, and the server's send queue limit for it. */
+	RPC_NARROW_WINDOW_BYTES = 32 * 1024,
 	/*
 	 * Concurrent calls for an anonymous peer (one without a certificate). Such a peer is
 	 * normally a joining node, which makes only one call at a time.
@@ -148,6 +152,7 @@ struct conn {
 	bool expect_manager;       /* client: the peer must be a manager */
 	bool allow_any_node;       /* client: the peer may be a worker or a manager */
 	bool is_unix;
+	bool is_narrow;             /* client: see rpc_channel_options */
 	bool uses_fake_io;          /* for tests: there is no socket, and output is discarded */
 	bool handshake_done;        /* the TLS handshake, if any, has completed */
 	bool ready;                 /* can carry calls */

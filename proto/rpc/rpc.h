@@ -264,6 +264,11 @@ struct rpc_channel_options {
 	 * if the server does not trust our root CA, or finds our certificate out of date.
 	 */
 	bool fail_fast;
+	/**
+	 * For thousands of calls that may all be paused. Each gets a small window, and the server
+	 * queues no more than that for it. Its handlers must therefore wait for on_writable.
+	 */
+	bool is_narrow;
 	/** If set, it must be valid until the channel is closed. See dialer.h. */
 	struct rpc_dialer *dialer;
 	/** If set, the server may be any node in the cluster, not just a manager. */

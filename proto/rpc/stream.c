@@ -194,9 +194,20 @@ static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 		nghttp2_submit_trailer(s->conn->h2, s->id, nv, n);
 }
 
+/* A client with a narrow channel is known by the window that it has announced. */
+static size_t queue_limit(const struct rpc_stream *s)
+{
+	bool has_narrow_client = s->server_side && s->conn != NULL &&
+				 nghttp2_session_get_remote_settings(
+					 s->conn->h2, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE) ==
+					 RPC_NARROW_WINDOW_BYTES;
+
+	return has_narrow_client ? RPC_NARROW_WINDOW_BYTES : RPC_QUEUE_BYTES;
+}
+
 static bool should_notify_writable(const struct rpc_stream *s)
 {
-	return (s->queue_full && rpc_stream_queued_bytes(s) <= RPC_QUEUE_BYTES / 2) ||
+	return (s->queue_full && rpc_stream_queued_bytes(s) <= queue_limit(s) / 2) ||
 	       (s->notify_when_empty && rpc_stream_queued_bytes(s) == 0);
 }
 
@@ -213,7 +224,7 @@ ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint
 		 * Dropping the sent bytes means moving the unsent ones, so do it only when
 		 * everything has been sent, or when enough has been sent to justify the cost.
 		 */
-		if (s->out_offset == s->out.len || s->out_offset > RPC_QUEUE_BYTES / 2) {
+		if (s->out_offset == s->out.len || s->out_offset > queue_limit(s) / 2) {
 			sw_buf_drop_front(&s->out, s->out_offset);
 			s->out_offset = 0;
 		}
@@ -335,7 +346,7 @@ static void schedule_send_or_fail(struct rpc_stream *s, bool was_queued)
  */
 static bool check_queue_space(struct rpc_stream *s)
 {
-	if (rpc_stream_queued_bytes(s) < RPC_QUEUE_BYTES)
+	if (rpc_stream_queued_bytes(s) < queue_limit(s))
 		return true;
 	s->queue_full = true;
 	return false;
@@ -370,7 +381,7 @@ void stream_send_ignoring_queue_limit(struct rpc_stream *s, const void *p, size_
 		return;
 	schedule_send_or_fail(s, n <= s->max_outgoing_message_bytes &&
 					 frame_append_packed(&s->out, p, n));
-	if (rpc_stream_queued_bytes(s) >= RPC_QUEUE_BYTES)
+	if (rpc_stream_queued_bytes(s) >= queue_limit(s))
 		s->queue_full = true;
 }
 
@@ -478,6 +489,12 @@ static bool wants_input(const struct rpc_stream *s)
 	return s->phase < PHASE_ABORTED && !(s->server_side && s->outgoing != DIRECTION_OPEN);
 }
 
+/* A narrow channel has room for the windows of 8,000 paused streams. */
+static size_t max_unhandled_bytes(const struct conn *c)
+{
+	return (size_t)RPC_MAX_UNHANDLED_BYTES * (c->is_narrow ? 4 : 1);
+}
+
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 {
 	struct sw_error err;
@@ -485,7 +502,8 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 	s->uncredited_bytes += n;
 	if (!wants_input(s))
 		return;
-	if (s->conn->unhandled_bytes + n > RPC_MAX_UNHANDLED_BYTES || !sw_buf_add(&s->in, p, n)) {
+	if (s->conn->unhandled_bytes + n > max_unhandled_bytes(s->conn) ||
+	    !sw_buf_add(&s->in, p, n)) {
 		sw_fail(&err, SW_ETOOBIG, "the connection has too much unprocessed data");
 		fail_call(s, &err);
 		return;

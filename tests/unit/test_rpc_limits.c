@@ -316,6 +316,23 @@ static void both_ends_announce_their_limits(void **state)
 	assert_int_equal(nghttp2_session_get_remote_window_size(server), 4 << 20);
 }
 
+static void little_is_queued_for_a_narrow_channel(void **state)
+{
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
+	static const uint8_t message[1019]; /* 1 KiB with its prefix */
+	nghttp2_session *client;
+	int n_queued = 0;
+
+	REOPEN_CHANNEL(.tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS), .is_narrow = true);
+	client = start_held_call(w)->conn->h2;
+	assert_int_equal(nghttp2_session_get_remote_settings(
+				 client, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS),
+			 16384);
+	while (rpc_stream_send_packed(w->unanswered_stream, message, sizeof message))
+		n_queued++;
+	assert_int_equal(n_queued, 32);
+}
+
 static void a_peer_that_does_not_speak_http2_is_disconnected(void **state)
 {
 	static const char request[] = "GET / HTTP/1.1\r\nHost: swarm\r\n\r\n";
@@ -469,6 +486,7 @@ int main(void)
 		TEST(a_full_socket_delays_messages_without_losing_them),
 		TEST(sending_resumes_when_the_socket_has_room_even_if_the_peer_sends_nothing),
 		TEST(both_ends_announce_their_limits),
+		TEST(little_is_queued_for_a_narrow_channel),
 		TEST(a_peer_that_does_not_speak_http2_is_disconnected),
 		TEST(connections_over_the_limit_are_closed),
 		TEST(anonymous_callers_are_limited_to_small_messages_and_few_calls),
