@@ -111,6 +111,8 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
  * changed, or the node has rebooted, any calls on the node's previous channel are canceled.
  */
 struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n);
+/** Returns a narrow twin (rpc.h) of the channel that the function above has just returned. */
+struct rpc_channel *ctl_get_narrow_channel(struct control *c, uint64_t node_id);
 /** Ends the calls to a node whose disk has just failed, since a build or a copy may never end. */
 void ctl_end_calls_to_failed_disk(struct control *c, const struct store_change *change);
 /** Closes all channels that ctl_get_or_open_channel has opened. */

@@ -574,6 +574,9 @@ static void source_open_stream(struct source *src)
 		report_missing_lines(src, err.msg);
 		return;
 	}
+	/* These come from the Docker socket, where a collector makes one for each container. */
+	if (!r->request->merged)
+		channel = ctl_get_narrow_channel(r->control, src->node_id);
 	request.follow = r->request->follow;
 	request.until_tasks_end = r->request->until_tasks_end;
 	/*
