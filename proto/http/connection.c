@@ -15,6 +15,9 @@ enum {
 	IN_MAX_BYTES = 64 << 10,          /* reading pauses at this many unparsed bytes */
 	OUT_HIGH_WATER_BYTES = 256 << 10, /* http_write returns false at this many queued bytes */
 	OUT_MAX_BYTES = 256 << 20,        /* the connection is aborted at this many queued bytes */
+	/* With more streams than this, each gets a lower mark, in case all their clients stall. */
+	CROWD_SIZE = 32,
+	CROWD_HIGH_WATER_BYTES = 16 << 10,
 	/*
 	 * If a socket is closed with unread input, the connection is reset and the client may lose
 	 * the response. We therefore keep reading for this long after the last response.
@@ -35,10 +38,13 @@ void http_connection_abort(struct http_connection *c)
 
 bool http_connection_send(struct http_connection *c, const void *p, size_t n)
 {
+	bool is_in_crowd = c->place == HTTP_PLACE_STREAM && c->server->n_streams > CROWD_SIZE;
+
 	if (!c->must_close && !sw_buf_add(&c->out, p, n))
 		c->must_close = true;
 	sw_deferred_schedule(&c->step);
-	return !c->must_close && queued_bytes(c) < OUT_HIGH_WATER_BYTES;
+	return !c->must_close &&
+	       queued_bytes(c) < (is_in_crowd ? CROWD_HIGH_WATER_BYTES : OUT_HIGH_WATER_BYTES);
 }
 
 static void connection_write(struct http_connection *c)
@@ -78,7 +84,8 @@ static void connection_read(struct http_connection *c)
 	 * For the body, the timeout restarts after each read: we stop the timer here, and
 	 * connection_on_step starts it again.
 	 */
-	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
+	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD &&
+	    c->place != HTTP_PLACE_AWAITED)
 		sw_timer_stop(&c->timeout_timer);
 }
 
@@ -98,7 +105,8 @@ static void request_refuse(struct http_request *r, int status, const char *messa
 static bool request_accepts_input(const struct http_request *r)
 {
 	return !r->connection->must_close && !r->paused && r->output != HTTP_OUTPUT_DONE &&
-	       r->input != HTTP_INPUT_AWAITING_HANDLER && r->input != HTTP_INPUT_DONE;
+	       r->input != HTTP_INPUT_AWAITING_PLACE && r->input != HTTP_INPUT_AWAITING_HANDLER &&
+	       r->input != HTTP_INPUT_DONE;
 }
 
 static void request_parse_head(struct http_request *r)
@@ -112,10 +120,36 @@ static void request_parse_head(struct http_request *r)
 	if (result != HTTP_PARSE_HEAD_COMPLETE)
 		return;
 	sw_timer_stop(&c->timeout_timer);
-	r->input = HTTP_INPUT_AWAITING_HANDLER;
+	c->timed_out = false;
+	r->input = HTTP_INPUT_AWAITING_PLACE;
 	r->body_complete = !r->head->has_body;
+	if (!c->over_connection_limit)
+		http_place_take(c);
+}
+
+static void request_turn_away(struct http_request *r, const char *message)
+{
+	http_place_leave(r->connection);
+	http_server_report_overload(r->connection->server, message);
+	request_refuse(r, 503, message);
+}
+
+/* Hands the request to its handler or refuses it, unless it may go on waiting for a place. */
+static void request_admit(struct http_request *r)
+{
+	struct http_connection *c = r->connection;
+
+	if (c->must_close || (c->place == HTTP_PLACE_AWAITED && !c->timed_out))
+		return;
+	sw_timer_stop(&c->timeout_timer);
+	c->timed_out = false;
+	r->input = HTTP_INPUT_AWAITING_HANDLER;
 	if (c->over_connection_limit)
-		request_refuse(r, 503, "too many connections: try again later");
+		request_refuse(r, 503, HTTP_TOO_MANY_CONNECTIONS);
+	else if (c->place == HTTP_PLACE_NONE)
+		request_turn_away(r, "too many streams: try again later");
+	else if (c->place == HTTP_PLACE_AWAITED)
+		request_turn_away(r, "too many requests are in progress: try again later");
 	else
 		c->server->options.on_request(r, c->server->options.arg);
 }
@@ -163,6 +197,8 @@ static void request_advance(struct http_request *r)
 
 	if (request_accepts_input(r) && r->input == HTTP_INPUT_HEAD)
 		request_parse_head(r);
+	if (r->input == HTTP_INPUT_AWAITING_PLACE)
+		request_admit(r);
 	if (request_accepts_input(r) &&
 	    (r->input == HTTP_INPUT_WHOLE_BODY || r->input == HTTP_INPUT_STREAM))
 		request_parse_body(r);
@@ -197,7 +233,8 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 static void connection_on_timeout(struct sw_timer *t)
 {
 	struct http_connection *c = container_of(t, struct http_connection, timeout_timer);
-	bool expects_input = c->request != NULL || (queued_bytes(c) == 0 && !c->no_more_requests);
+	bool expects_input = c->request != NULL ? c->place != HTTP_PLACE_AWAITED
+						: queued_bytes(c) == 0 && !c->no_more_requests;
 
 	/*
 	 * The delay may be our fault: if the event loop was stalled, the client's bytes are waiting
@@ -223,7 +260,8 @@ static void connection_update_poll_and_timeout(struct http_connection *c)
 
 	uv_poll_start(&c->poll, events | (queued_bytes(c) > 0 ? UV_WRITABLE : 0),
 		      connection_on_poll);
-	if (r != NULL && (!request_accepts_input(r) || r->input == HTTP_INPUT_RAW))
+	if (r != NULL && c->place != HTTP_PLACE_AWAITED &&
+	    (!request_accepts_input(r) || r->input == HTTP_INPUT_RAW))
 		sw_timer_stop(&c->timeout_timer);
 	else if (!sw_timer_is_set(&c->timeout_timer))
 		sw_timer_set(&c->timeout_timer,
@@ -250,6 +288,7 @@ static void connection_close(struct http_connection *c)
 {
 	if (c->request != NULL)
 		http_request_end(c->request);
+	http_place_leave(c);
 	sw_list_remove(&c->link);
 	uv_close((uv_handle_t *)&c->poll, connection_on_poll_closed);
 	sw_deferred_close(&c->step);
@@ -265,6 +304,8 @@ static void connection_on_drained(struct http_connection *c)
 {
 	struct http_request *r = c->request;
 
+	if (r == NULL)
+		http_place_leave(c);
 	if (r != NULL) {
 		bool was_full = r->queue_full;
 

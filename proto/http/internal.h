@@ -1,6 +1,6 @@
 /*
- * Shared by server.c (the listener), connection.c (reading, writing, timeouts) and request.c (the
- * functions that handlers call).
+ * Shared by server.c (the listener), connection.c (reading, writing, timeouts), places.c (how many
+ * requests are served at a time) and request.c (the functions that handlers call).
  */
 #pragma once
 
@@ -17,14 +17,20 @@ struct http_server {
 	struct sw_timer accept_retry_timer; /* resumes listening after accept has failed */
 	struct sw_list connections;
 	unsigned n_connections;
+	unsigned n_streams, n_short_requests; /* the places that are taken */
+	struct sw_list waiting;               /* connections that await a place, oldest first */
 	struct sw_refcount refcount;
 	void (*on_closed)(void *);
 	void *on_closed_arg;
 };
 
+enum http_place { HTTP_PLACE_NONE, HTTP_PLACE_AWAITED, HTTP_PLACE_SHORT, HTTP_PLACE_STREAM };
+
 struct http_connection {
 	struct http_server *server;
 	struct sw_list link;
+	enum http_place place;
+	struct sw_list waiting_link;
 	int fd;
 	uv_poll_t poll;
 	/* runs the connection's state machine, which calls all of the request's callbacks */
@@ -46,6 +52,7 @@ struct http_connection {
 /* How the client's bytes are being handled. */
 enum http_input {
 	HTTP_INPUT_HEAD,             /* reading the request line and headers */
+	HTTP_INPUT_AWAITING_PLACE,   /* the handler has not been called yet */
 	HTTP_INPUT_AWAITING_HANDLER, /* the handler has not asked for the body yet */
 	HTTP_INPUT_WHOLE_BODY,       /* buffering the whole body (http_read_body) */
 	HTTP_INPUT_STREAM,           /* delivering the body as it arrives (http_stream_body) */
@@ -75,7 +82,18 @@ struct http_request {
 	bool abandoned; /* the connection is gone; the request is freed when the handler responds */
 };
 
+#define HTTP_TOO_MANY_CONNECTIONS "too many connections: try again later"
+
 void http_server_on_connection_closed(struct http_server *s);
+void http_server_report_overload(const struct http_server *s, const char *message);
+
+/**
+ * Sets c->place for the connection's request. It stays HTTP_PLACE_NONE if that is a stream for which
+ * there is no room. A connection that has to wait gets a step once it has its place.
+ */
+void http_place_take(struct http_connection *c);
+/** Gives up the connection's place, or its wait for one, if it has either. */
+void http_place_leave(struct http_connection *c);
 
 /** Starts serving an accepted socket, and takes ownership of its descriptor. */
 void http_connection_open(struct http_server *s, int owned_fd, bool over_connection_limit);

@@ -74,7 +74,9 @@ void http_request_end(struct http_request *r)
 	if (r->ops->on_end != NULL)
 		r->ops->on_end(r, r->arg);
 	else
-		r->abandoned = r->input != HTTP_INPUT_HEAD && r->output != HTTP_OUTPUT_DONE;
+		r->abandoned = r->input != HTTP_INPUT_HEAD &&
+			       r->input != HTTP_INPUT_AWAITING_PLACE &&
+			       r->output != HTTP_OUTPUT_DONE;
 	if (!r->abandoned)
 		request_free(r);
 }

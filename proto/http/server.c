@@ -22,6 +22,12 @@ static void server_report_connection_count(struct http_server *s)
 		s->options.on_connection_count_changed(s->n_connections, s->options.arg);
 }
 
+void http_server_report_overload(const struct http_server *s, const char *message)
+{
+	if (s->options.on_overload != NULL)
+		s->options.on_overload(message, s->options.arg);
+}
+
 void http_server_on_connection_closed(struct http_server *s)
 {
 	s->n_connections--;
@@ -47,6 +53,8 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 		}
 		if (fd < 0)
 			return;
+		if (s->n_connections >= s->options.max_connections)
+			http_server_report_overload(s, HTTP_TOO_MANY_CONNECTIONS);
 		if (s->n_connections >= s->options.max_connections + EXCESS_CONNECTIONS_MAX)
 			continue;
 		sw_refcount_acquire(&s->refcount);
@@ -69,9 +77,12 @@ struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_op
 	*s = (struct http_server){.loop = loop, .options = *options, .fd = -1};
 	s->options.headers = options->headers ?: "";
 	s->options.max_connections = options->max_connections ?: 256;
+	s->options.max_streams = options->max_streams ?: s->options.max_connections;
+	s->options.max_short_requests = options->max_short_requests ?: s->options.max_connections;
 	s->options.max_head_bytes = options->max_head_bytes ?: 64 << 10;
 	s->options.timeout_ms = options->timeout_ms ?: 60000;
 	sw_list_init(&s->connections);
+	sw_list_init(&s->waiting);
 	sw_timer_init(&s->accept_retry_timer, loop, &s->refcount, server_on_accept_retry);
 	return s;
 }

@@ -33,12 +33,22 @@ struct http_server_options {
 	 * this callback is NULL, the server sends `message` as plain text.
 	 */
 	void (*on_refusal)(struct http_request *r, int status, const char *message, void *arg);
+	/** Called when a client is turned away because a limit below is reached. May be NULL. */
+	void (*on_overload)(const char *message, void *arg);
+	/** Whether a request, whose head has arrived, counts as a stream. If NULL, none does. */
+	bool (*is_stream)(const struct http_request *r, void *arg);
 	/** Called when the number of open connections has changed. May be NULL. */
 	void (*on_connection_count_changed)(unsigned n_connections, void *arg);
 	void *arg;
 	/* "Name: value\r\n" lines added to every response; not copied; may be NULL */
 	const char *headers;
 	unsigned max_connections; /* defaults to 256; further clients get a 503 */
+	/**
+	 * A request takes a place from the arrival of its head until its response has been sent.
+	 * Streams and short requests have separate places; each number defaults to max_connections.
+	 * A stream that finds none gets a 503. A short request first waits for up to `timeout_ms`.
+	 */
+	unsigned max_streams, max_short_requests;
 	/* size limit for the request line and headers; defaults to 64 KiB */
 	size_t max_head_bytes;
 	/**

@@ -37,6 +37,7 @@ static struct {
 	/* These two counters cover only requests that have an on_end callback. */
 	unsigned n_requests_started, n_requests_ended;
 	size_t n_zeros_written;
+	const char *overload;   /* the last one reported */
 	struct sw_buf received; /* what the client has read */
 } fixture;
 
@@ -141,12 +142,30 @@ static void server_on_connection_count_changed(unsigned n, void *arg)
 	fixture.n_connections = n;
 }
 
-static void start_server(int family, uint64_t timeout_ms)
+static bool server_is_stream(const struct http_request *r, void *arg)
+{
+	(void)arg;
+	return sw_streq(http_path(r), "/stream");
+}
+
+static void server_on_overload(const char *message, void *arg)
+{
+	(void)arg;
+	fixture.overload = message;
+}
+
+/* `n_places` is for streams, and again for short requests. */
+static void start_limited_server(int family, uint64_t timeout_ms, unsigned n_connections,
+				 unsigned n_places)
 {
 	struct http_server_options o = {.on_request = server_on_request,
+					.on_overload = server_on_overload,
+					.is_stream = server_is_stream,
+					.max_streams = n_places,
+					.max_short_requests = n_places,
 					.on_connection_count_changed =
 						server_on_connection_count_changed,
-					.max_connections = MAX_CONNECTIONS,
+					.max_connections = n_connections,
 					.max_head_bytes = MAX_HEAD_BYTES,
 					.timeout_ms = timeout_ms};
 	sw_autofree char *path = sw_asprintf("/tmp/test_http.%d", getpid());
@@ -163,6 +182,11 @@ static void start_server(int family, uint64_t timeout_ms)
 	getsockname(fd, (struct sockaddr *)&fixture.address, &fixture.address_size);
 	fixture.server = http_server_new(&fixture.loop, &o);
 	http_server_listen(fixture.server, fd);
+}
+
+static void start_server(int family, uint64_t timeout_ms)
+{
+	start_limited_server(family, timeout_ms, MAX_CONNECTIONS, 0);
 }
 
 static void stop_server(void)
@@ -354,10 +378,63 @@ static void the_number_of_connections_is_limited(void **state)
 	first_fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
 	second_fd = connect_client("");
 	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 503);
+	assert_string_equal(fixture.overload, "too many connections: try again later");
 	sw_close_fd(&second_fd);
 	RUN_UNTIL(fixture.n_connections == 1);
 	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 200);
 	assert_true(first_fd >= 0 && fixture.n_requests_ended < fixture.n_requests_started);
+	stop_server();
+}
+
+static void streams_leave_room_for_short_requests(void **state)
+{
+	sw_autoclose int stream_fd = -1;
+
+	(void)state;
+	start_limited_server(AF_UNIX, USE_DEFAULT_TIMEOUT, /* n_connections */ 9, /* n_places */ 1);
+	stream_fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
+	RUN_UNTIL(fixture.n_requests_started == 1);
+	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 200);
+	assert_null(fixture.overload);
+	assert_int_equal(status_of(exchange("GET /stream" HTTP11 "\r\n")), 503);
+	assert_string_equal(fixture.overload, "too many streams: try again later");
+	sw_close_fd(&stream_fd);
+	RUN_UNTIL(fixture.n_connections == 0);
+	assert_int_equal(status_of(exchange("GET /stream" HTTP11 "\r\n")), 200);
+	stop_server();
+}
+
+static void short_requests_take_turns(void **state)
+{
+	sw_autoclose int unread_fd = -1;
+	int waiting_fd;
+
+	(void)state;
+	start_limited_server(AF_UNIX, LONG_TIMEOUT_MS, /* n_connections */ 9, /* n_places */ 1);
+	unread_fd = connect_client("GET /flood" HTTP11 "\r\n");
+	RUN_UNTIL(fixture.n_requests_started == 1);
+	close(connect_client("GET /gives-up" HTTP11 "\r\n"));
+	waiting_fd = connect_client("GET / HTTP/1.0\r\n\r\n");
+	for (int i = 0; i < 100; i++)
+		uv_run(&fixture.loop, UV_RUN_NOWAIT);
+	assert_int_equal(fixture.n_requests_started, 1);
+	sw_close_fd(&unread_fd);
+	assert_int_equal(status_of(read_response(waiting_fd)), 200);
+	assert_null(fixture.overload);
+	stop_server();
+}
+
+static void a_short_request_does_not_wait_for_ever(void **state)
+{
+	sw_autoclose int unread_fd = -1;
+
+	(void)state;
+	start_limited_server(AF_UNIX, /* timeout_ms */ 50, /* n_connections */ 9, /* n_places */ 1);
+	unread_fd = connect_client("GET /flood" HTTP11 "\r\n");
+	RUN_UNTIL(fixture.n_requests_started == 1);
+	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 503);
+	assert_string_equal(fixture.overload, "too many requests are in progress: try again later");
+	assert_true(unread_fd >= 0);
 	stop_server();
 }
 
@@ -859,6 +936,9 @@ int main(void)
 		cmocka_unit_test(the_header_size_limit_does_not_apply_to_the_body),
 		cmocka_unit_test(silent_clients_are_dropped),
 		cmocka_unit_test(the_number_of_connections_is_limited),
+		cmocka_unit_test(streams_leave_room_for_short_requests),
+		cmocka_unit_test(short_requests_take_turns),
+		cmocka_unit_test(a_short_request_does_not_wait_for_ever),
 		cmocka_unit_test(a_slow_reader_throttles_the_handler),
 		cmocka_unit_test(a_paused_handler_throttles_the_client),
 		cmocka_unit_test(a_hang_up_ends_an_idle_stream),
