@@ -19,7 +19,7 @@
 
 /*
  * swarm-dockerd, our Docker API server, inherits its two sockets as descriptors FIRST_FD and
- * FIRST_FD + 1.
+ * FIRST_FD + 1. On the next one, it reports the clients that it has had to refuse.
  */
 enum { N_SOCKETS = 2, FIRST_FD = 3 };
 enum { RESTART_DELAY_MS = 500 }; /* how long to wait after swarm-dockerd has failed */
@@ -32,6 +32,8 @@ struct docker_sockets {
 	char *paths[N_SOCKETS];
 	int fds[N_SOCKETS];
 	uv_poll_t polls[N_SOCKETS];
+	int report_fds[2]; /* our end, and swarm-dockerd's */
+	uv_poll_t report_poll;
 	struct sw_child dockerd;
 	struct sw_timer restart_timer;
 	bool dockerd_running;
@@ -44,6 +46,18 @@ static void docker_socket_on_connection(uv_poll_t *p, int status, int events)
 	(void)status;
 	(void)events;
 	start_dockerd(p->data);
+}
+
+static void docker_socket_on_report(uv_poll_t *p, int status, int events)
+{
+	const struct docker_sockets *d = container_of(p, struct docker_sockets, report_poll);
+	char text[SW_TROUBLE_DETAIL_SIZE] = "";
+
+	(void)status;
+	(void)events;
+	if (recv(d->report_fds[0], text, sizeof text - 1, MSG_DONTWAIT) > 0)
+		sw_trouble_note("has refused clients of its Docker socket", text,
+				SW_TROUBLE_INCIDENT_MS);
 }
 
 static void watch_for_connections(struct docker_sockets *d)
@@ -76,7 +90,7 @@ static void start_dockerd(struct docker_sockets *d)
 			"--state-dir",
 			(char *)d->options->state_dir,
 			NULL};
-	const int child_fds[] = {-1, -1, STDERR_FILENO, d->fds[0], d->fds[1]};
+	const int child_fds[] = {-1, -1, STDERR_FILENO, d->fds[0], d->fds[1], d->report_fds[1]};
 	struct sw_error err = {0};
 	pid_t pid;
 
@@ -167,6 +181,10 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	sw_timer_init(&d->restart_timer, loop, NULL, docker_socket_on_restart_timer);
 	for (int i = 0; i < N_SOCKETS; i++)
 		d->paths[i] = sw_asprintf("%s/%s", o->run_dir, socket_names[i]);
+	if (socketpair(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0, d->report_fds) < 0)
+		return sw_fail_sys(err, errno, "can't create a socket for swarm-dockerd");
+	uv_poll_init(loop, &d->report_poll, d->report_fds[0]);
+	uv_poll_start(&d->report_poll, UV_READABLE, docker_socket_on_report);
 	reused_sockets = take_over_sockets(d);
 	for (int i = 0; i < N_SOCKETS; i++) {
 		if (!reused_sockets && sw_listen_unix(d->paths[i], 0660, &d->fds[i], err) != 0)

@@ -2,6 +2,7 @@
 #include "agent/call/call.h"
 
 #include "base/mem.h"
+#include "base/trouble.h"
 
 void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rpc_stream_ops *ops,
 	       struct call_kind *kind, size_t size)
@@ -12,6 +13,8 @@ void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rp
 	if (kind->n_open >= kind->max_open) {
 		sw_fail(&err, SW_EFULL, "node %s has reached its limit of %u %s: try again later",
 			env->hostname, kind->n_open, kind->plural_name);
+		sw_trouble_note("has refused requests about its containers", err.msg,
+				SW_TROUBLE_INCIDENT_MS);
 		rpc_stream_finish(s, &err);
 		return NULL;
 	}

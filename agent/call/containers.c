@@ -320,7 +320,8 @@ static void action_on_stream_end(struct rpc_stream *s, const struct sw_error *st
 void container_action_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = action_on_stream_end};
-	static struct call_kind kind = {.plural_name = "container requests", .max_open = 1024};
+	/* All of the Docker socket's streams may be waits, and a stop must still find room. */
+	static struct call_kind kind = {.plural_name = "container requests", .max_open = 4096};
 	const Pb__ContainerActionRequest *request = (const Pb__ContainerActionRequest *)m;
 	Pb__ContainerActionReply accepted_reply = PB__CONTAINER_ACTION_REPLY__INIT;
 	struct action *a = call_new(arg, s, &ops, &kind, sizeof *a);

@@ -2,7 +2,7 @@
  * Implements the Peer.Logs call, which sends the logs of this node's tasks to a manager, in order of
  * time. A job reads a batch of lines, the loop sends them, and the next job starts once the stream
  * has taken them all. If the request sets `follow`, the node's containers are scanned for new tasks
- * and new lines every POLL_INTERVAL_MS.
+ * and new lines every POLL_INTERVAL_MS, or less often if there are many subscriptions.
  */
 #include "agent/call/call.h"
 
@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "proto/log_selection.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/log/merge.h"
@@ -18,11 +19,16 @@
 enum {
 	POLL_INTERVAL_MS = 250,
 	PROGRESS_INTERVAL_MS = 1000,
-	SUBSCRIPTIONS_MAX = 256,
+	POLLS_PER_S_MAX = 1000, /* of all subscriptions together */
+	/* More than the clients of both Docker sockets can take (cli/docker/main.c). */
+	SUBSCRIPTIONS_MAX = 6000,
 	/* A job ends at the first of these limits, so that the thread pool serves others too. */
 	BATCH_MAX_LINES = 1000,
 	BATCH_MAX_BYTES = 256 << 10,
 	BATCH_MAX_MS = 50,
+	/* A batch stays in memory while its reader is slow, so a crowd gets smaller ones. */
+	CROWD_SIZE = 32,
+	CROWD_BATCH_MAX_BYTES = 16 << 10,
 };
 
 /* The state of one Peer.Logs call. While a job runs, the loop touches only the first group. */
@@ -39,6 +45,7 @@ struct subscription {
 	struct log_merge merge;
 	uint64_t n_scans; /* how many times the containers have been scanned */
 	uint64_t scanned_ms;
+	size_t batch_max_bytes;
 	int result; /* of the last log_merge_next */
 	/* the batch, with room for a report of progress before and after its lines */
 	Pb__LogLine *lines[BATCH_MAX_LINES + 2];
@@ -49,6 +56,13 @@ struct subscription {
 };
 
 static unsigned n_subscriptions;
+
+static uint64_t poll_interval_ms(void)
+{
+	uint64_t round_ms = n_subscriptions * 1000 / POLLS_PER_S_MAX;
+
+	return round_ms > POLL_INTERVAL_MS ? round_ms : POLL_INTERVAL_MS;
+}
 
 static void subscription_on_closed(struct sw_refcount *refcount)
 {
@@ -120,12 +134,16 @@ static void track_container_log(const Pb__TaskAssignment *a, const struct rt_con
 {
 	struct subscription *sub = arg;
 	const Pb__TaskLogsRequest *r = sub->request;
+	bool is_requested_by_id =
+		contains_id(a->task->id, r->task_ids, r->n_task_ids) ||
+		contains_id(a->task->service_id, r->service_ids, r->n_service_ids);
+
+	if (!is_requested_by_id && *r->service_name == 0 && *r->stack_name == 0)
+		return;
 	struct log_owner owner = log_owner_of(a);
 	struct merged_log *log = NULL;
 
-	if (contains_id(a->task->id, r->task_ids, r->n_task_ids) ||
-	    contains_id(a->task->service_id, r->service_ids, r->n_service_ids) ||
-	    is_requested_by_name(owner.service, owner.stack, sub))
+	if (is_requested_by_id || is_requested_by_name(owner.service, owner.stack, sub))
 		log = find_or_add_log(sub, &owner, rt_log_path(container), INT64_MAX);
 	if (log != NULL)
 		log->last_seen = sub->n_scans;
@@ -245,9 +263,9 @@ static void read_batch_in_thread(struct sw_job *job)
 		if (!sub->progress.counted)
 			append_progress_if_due(sub);
 		append_record(sub, log, &record);
-		n_bytes += record.len;
+		n_bytes += sizeof(Pb__LogLine) + record.len;
 	} while (sub->result != LOG_END && sub->n_lines < BATCH_MAX_LINES &&
-		 n_bytes < BATCH_MAX_BYTES && sw_mono_ms() < deadline_ms);
+		 n_bytes < sub->batch_max_bytes && sw_mono_ms() < deadline_ms);
 	append_progress_if_due(sub);
 }
 
@@ -271,9 +289,11 @@ static void read_batch(struct subscription *sub)
 {
 	if (sub->n_scans == 0 ||
 	    (sub->request->follow &&
-	     (sub->result == LOG_END || sw_mono_ms() - sub->scanned_ms >= POLL_INTERVAL_MS)))
+	     (sub->result == LOG_END || sw_mono_ms() - sub->scanned_ms >= poll_interval_ms())))
 		scan_containers(sub);
 	sub->n_lines = sub->n_sent = 0;
+	sub->batch_max_bytes =
+		n_subscriptions > CROWD_SIZE ? CROWD_BATCH_MAX_BYTES : BATCH_MAX_BYTES;
 	sub->is_reading = true;
 	sw_job_start(&sub->job, sub->env->loop, &sub->refcount, read_batch_in_thread,
 		     logs_on_batch_read);
@@ -295,7 +315,7 @@ static void send_batch(struct subscription *sub)
 	else if (subscription_is_finished(sub))
 		subscription_finish(sub);
 	else
-		sw_timer_set(&sub->poll_timer, POLL_INTERVAL_MS);
+		sw_timer_set(&sub->poll_timer, poll_interval_ms());
 }
 
 static void logs_on_batch_read(struct sw_job *job)
@@ -346,10 +366,13 @@ void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct subscription *sub;
 	struct sw_search search;
 
-	if (n_subscriptions >= SUBSCRIPTIONS_MAX)
+	if (n_subscriptions >= SUBSCRIPTIONS_MAX) {
 		sw_fail(&err, SW_EFULL,
 			"this node is already serving %u log subscriptions: try again later",
 			n_subscriptions);
+		sw_trouble_note("has refused requests about its containers", err.msg,
+				SW_TROUBLE_INCIDENT_MS);
+	}
 	if (err.code != 0 ||
 	    sw_search_init(&search, request->search, request->ignore_case, &err) != 0) {
 		rpc_stream_finish(s, &err);

@@ -90,6 +90,16 @@ const struct problem_row reported_rows[] = {
 	OF_NODE("docker-socket-closed", "cannot serve Docker's API",
 		"The program that serves the Docker socket could not be started.",
 		"Install the package again."),
+	OF_NODE("docker-socket-busy", "has refused clients of its Docker socket",
+		"Within the last ten minutes, the socket's clients asked for more than it serves "
+		"at "
+		"a time.",
+		"Look for a client that leaks connections, or run a collector on each node."),
+	OF_NODE("too-many-sessions", "has refused requests about its containers",
+		"Within the last ten minutes, the node reached its limit on readers of logs or "
+		"events, "
+		"or on sessions such as those of exec.",
+		"Look for a client that leaks connections."),
 
 	/* Its manager. */
 	OF_NODE("manager-not-working", "has a manager that does not work",

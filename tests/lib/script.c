@@ -13,7 +13,7 @@
 
 enum {
 	MAX_TEXT = 4 << 20,
-	MAX_STREAMS = 4096,
+	MAX_STREAMS = 16384,
 	IDLE_ITERATIONS = 12, /* the loop counts as idle after this many iterations without work */
 	TIME_LIMIT_S = 120,
 	MAX_SHOWN_CHARS = 300
