@@ -68,7 +68,9 @@ void request_free_answers(struct request *r)
 {
 	while (r->n_answers > 0)
 		request_discard_last_answer(r);
-	free(r->answers);
+	free(take_ptr(&r->answers));
+	r->answers_capacity = r->next_answer_index = 0;
+	r->json_context = (struct docker_json_context){0};
 }
 
 /* Each step of a loop gets as much patience as a request, however long the earlier ones took. */
@@ -116,6 +118,8 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	    a->request->dockerd->read_only_cache_bytes > READ_ONLY_CACHE_BYTES_MAX) {
 		sw_fail(&a->status, SW_EFULL,
 			"too many large responses are in progress: try again later");
+		a->request->dockerd->report_overload(a->request->dockerd, /* read_only */ true,
+						     a->status.msg);
 	} else if (a->object_type == NULL) {
 		msg_free(a->reply);
 		a->reply = msg_clone(m);
@@ -164,9 +168,7 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 	if (method == METHOD_List)
 		a->object_type =
 			client_descriptor_for_kind(((const Pb__ListRequest *)message)->kind);
-	a->stream =
-		rpc_call(method < MANAGER_METHOD_COUNT ? r->dockerd->manager : r->dockerd->agent,
-			 &cli_methods[method], timeout_ms, &ops, a);
+	a->stream = request_call(r, method, timeout_ms, &ops, a);
 	(void)!rpc_stream_send(a->stream, message);
 	rpc_stream_half_close(a->stream);
 	r->is_waiting = true;

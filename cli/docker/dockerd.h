@@ -23,13 +23,17 @@ struct dockerd {
 	const char *run_dir;
 	char *builds_dir; /* build contexts are unpacked here */
 	struct rpc_channel *agent, *manager;
+	struct rpc_channel *agent_logs, *manager_logs; /* narrow ones (rpc.h) */
+	/** Tells the agent that a client was refused for lack of room. */
+	void (*report_overload)(struct dockerd *d, bool read_only, const char *message);
 	struct sw_list execs;         /* oldest first */
 	size_t exec_bytes;            /* memory used by `execs` */
 	size_t read_only_cache_bytes; /* memory used by RPC replies cached for read-only clients */
 	struct buildkit *buildkit;    /* NULL until a BuildKit client connects */
 	struct remote_events *remote_events; /* NULL unless a client follows other nodes' events */
 	json_t *remote_images; /* the nodes' last answers to await_remote_image; may be NULL */
-	unsigned n_builds;     /* number of builds in progress */
+	unsigned n_read_only_event_readers;
+	unsigned n_builds; /* number of builds in progress */
 	struct recent_stops recent_stops;
 };
 

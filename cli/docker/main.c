@@ -10,17 +10,24 @@
 #include "base/standard_streams.h"
 #include "base/units.h"
 #include "cli/docker/dockerd.h"
+#include "cli/docker/routes.h"
 #include "cli/map/docker.h"
 #include "proto/container.h"
 
 #include <malloc.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
 
 enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, MALLOC_TRIM_DELAY_MS = 1000 };
+/* Each datagram that is sent on this descriptor tells the agent of a refusal. */
+enum { REPORT_FD = FIRST_SOCKET_FD + N_SOCKETS, REPORT_PAUSE_MS = 10000 };
 /*
- * The agent serves at most 256 log streams, and each connection may use one. The read-only socket
- * has a lower connection limit, so that its clients can't use up all the streams.
+ * The limits of each socket. A collector needs two streams for each container. The connections that
+ * streams can't take are for short requests: running, waiting for their turn, or idle.
  */
-enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
+enum { CONNECTIONS_MAX = 4000, STREAMS_MAX = 2500 };
+enum { SHORT_REQUESTS_MAX = 256, READ_ONLY_SHORT_REQUESTS_MAX = 128 };
+enum { OTHER_FILES_MAX = 256 }; /* descriptors for channels and builds */
 
 struct listener {
 	struct program *program;
@@ -34,6 +41,9 @@ struct program {
 	struct listener listeners[N_SOCKETS];
 	struct sw_timer idle_timer, malloc_trim_timer;
 	uint64_t idle_timeout_ms; /* how long to wait without a client before exiting */
+	unsigned max_connections; /* of each socket */
+	bool can_report;          /* an agent before release 0.6 passes no REPORT_FD */
+	uint64_t next_report_ms;  /* on the event loop's clock */
 };
 
 /* ---- exiting when idle ---- */
@@ -108,6 +118,33 @@ static void listener_on_refused_request(struct http_request *http, int status, c
 	dockerd_reply_error(http, status, message);
 }
 
+/* A new text makes the managers store the node's description, so clients must not set the pace. */
+static void report_overload(struct dockerd *d, bool read_only, const char *message)
+{
+	struct program *p = container_of(d, struct program, dockerd);
+
+	if (!p->can_report || uv_now(&p->loop) < p->next_report_ms)
+		return;
+	sw_autofree char *text =
+		sw_asprintf("%s: %s", read_only ? "docker-ro.sock" : "docker.sock", message);
+
+	p->next_report_ms = uv_now(&p->loop) + REPORT_PAUSE_MS;
+	(void)send(REPORT_FD, text, strlen(text), MSG_DONTWAIT);
+}
+
+static void listener_on_overload(const char *message, void *arg)
+{
+	struct listener *l = arg;
+
+	report_overload(&l->program->dockerd, l->read_only, message);
+}
+
+static bool listener_is_stream(const struct http_request *http, void *arg)
+{
+	(void)arg;
+	return routes_is_stream(http_method(http), http_path(http));
+}
+
 static void listener_on_connection_count_changed(unsigned n, void *arg)
 {
 	struct listener *l = arg;
@@ -124,8 +161,12 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 		.on_request = listener_on_request,
 		.on_refusal = listener_on_refused_request,
 		.on_connection_count_changed = listener_on_connection_count_changed,
+		.on_overload = listener_on_overload,
+		.is_stream = listener_is_stream,
 		.arg = &p->listeners[i],
-		.max_connections = i > 0 ? READ_ONLY_CONNECTIONS_MAX : CONNECTIONS_MAX,
+		.max_connections = p->max_connections,
+		.max_streams = p->max_connections * STREAMS_MAX / CONNECTIONS_MAX,
+		.max_short_requests = i > 0 ? READ_ONLY_SHORT_REQUESTS_MAX : SHORT_REQUESTS_MAX,
 		.headers = "Api-Version: " DOCKER_API_VERSION "\r\n"
 			   "Ostype: linux\r\n"
 			   "Docker-Experimental: false\r\n"
@@ -146,11 +187,37 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 }
 
 /* Opens a channel to the manager or the agent. If that daemon is restarting, RPCs wait for it. */
-static struct rpc_channel *open_channel(struct program *p, const char *socket_name)
+static struct rpc_channel *open_channel(struct program *p, const char *socket_name, bool is_narrow)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s/%s", p->dockerd.run_dir, socket_name);
 
-	return rpc_channel_new(&p->loop, &(struct rpc_channel_options){.address = address});
+	return rpc_channel_new(&p->loop, &(struct rpc_channel_options){.address = address,
+								       .is_narrow = is_narrow});
+}
+
+/*
+ * Raises the limit on open files, and returns how many connections each socket can then have without
+ * taking descriptors from the other.
+ */
+static unsigned make_room_for_connections(void)
+{
+	struct rlimit limit = {0};
+	rlim_t share;
+
+	(void)getrlimit(RLIMIT_NOFILE, &limit);
+	limit.rlim_cur = limit.rlim_max;
+	(void)setrlimit(RLIMIT_NOFILE, &limit);
+	if (limit.rlim_max < 2 * (rlim_t)OTHER_FILES_MAX)
+		return OTHER_FILES_MAX / N_SOCKETS;
+	share = (limit.rlim_max - OTHER_FILES_MAX) / N_SOCKETS;
+	return share < CONNECTIONS_MAX ? (unsigned)share : CONNECTIONS_MAX;
+}
+
+static bool is_socket(int fd)
+{
+	struct stat st;
+
+	return fstat(fd, &st) == 0 && S_ISSOCK(st.st_mode);
 }
 
 static int program_start(struct program *p, int argc, char **argv, struct sw_error *err)
@@ -173,13 +240,18 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 	if (!unit_parse_duration(idle_timeout, &idle_ns) || idle_ns <= 0)
 		return sw_fail(err, SW_EINVAL, "--idle %s: expected a duration, such as 10m",
 			       idle_timeout);
+	p->can_report = is_socket(REPORT_FD); /* before anything else can get that number */
+	p->max_connections = make_room_for_connections();
 	uv_loop_init(&p->loop);
 	p->idle_timeout_ms = unit_ns_to_ms(idle_ns);
 	p->dockerd = (struct dockerd){.loop = &p->loop,
 				      .run_dir = run_dir,
+				      .report_overload = report_overload,
 				      .builds_dir = sw_asprintf("%s/docker-builds", state_dir)};
-	p->dockerd.agent = open_channel(p, "agent.sock");
-	p->dockerd.manager = open_channel(p, "manager.sock");
+	p->dockerd.agent = open_channel(p, "agent.sock", /* is_narrow */ false);
+	p->dockerd.manager = open_channel(p, "manager.sock", /* is_narrow */ false);
+	p->dockerd.agent_logs = open_channel(p, "agent.sock", /* is_narrow */ true);
+	p->dockerd.manager_logs = open_channel(p, "manager.sock", /* is_narrow */ true);
 	sw_list_init(&p->dockerd.execs);
 	sw_timer_init(&p->malloc_trim_timer, &p->loop, NULL, program_on_malloc_trim_timer);
 	sw_timer_init(&p->idle_timer, &p->loop, NULL, program_on_idle_timer);

@@ -5,6 +5,7 @@
  */
 #include "cli/docker/request.h"
 
+#include "base/assert.h"
 #include "base/clock.h"
 
 enum { REQUEST_BODY_BYTES_MAX = 4 << 20 }; /* enough for the largest config, in base64 */
@@ -13,6 +14,11 @@ enum { REQUEST_BODY_BYTES_MAX = 4 << 20 }; /* enough for the largest config, in 
  * stream's queue can hold far more than that, so the next message always fits.
  */
 enum { SEND_QUEUE_BYTES_MAX = 128 * 1024 };
+/*
+ * A stalled reader of events costs far more than one of a log, and the agent serves only 512. Untrusted
+ * clients get a part of those.
+ */
+enum { READ_ONLY_EVENT_READERS_MAX = 128 };
 
 static const struct request_callbacks no_callbacks;
 
@@ -89,7 +95,33 @@ bool passes_field_filters(const struct request *r, const json_t *object)
 	       filters_match_object(r->filters, r->route->filters, object);
 }
 
-/* ---- streams ---- */
+/* ---- calls and streams ---- */
+
+static bool is_log_method(enum cli_method method)
+{
+	return method == METHOD_ServiceLogs || method == METHOD_TaskLogs;
+}
+
+static bool is_audited(enum cli_method method)
+{
+#define X(name, snake_name, routing, callers) [METHOD_##name] = (callers),
+	static const unsigned callers_of[METHOD_COUNT] = {CONTROL_METHODS(X)};
+#undef X
+
+	return control_method_is_audited(cli_methods[method].path, callers_of[method]);
+}
+
+struct rpc_stream *request_call(struct request *r, enum cli_method method, uint64_t timeout_ms,
+				const struct rpc_stream_ops *ops, void *arg)
+{
+	const struct dockerd *d = r->dockerd;
+	struct rpc_channel *channel = method < MANAGER_METHOD_COUNT ? d->manager : d->agent;
+
+	SW_ASSERT(!route_only_looks(r->route, r->read_only) || !is_audited(method));
+	if (is_log_method(method))
+		channel = method < MANAGER_METHOD_COUNT ? d->manager_logs : d->agent_logs;
+	return rpc_call(channel, &cli_methods[method], timeout_ms, ops, arg);
+}
 
 static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -122,11 +154,10 @@ void stream_open(struct request *r, const struct request_callbacks *callbacks,
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_writable = stream_on_writable,
 						  .on_end = stream_on_end};
-	struct rpc_stream *s =
-		rpc_call(method < MANAGER_METHOD_COUNT ? r->dockerd->manager : r->dockerd->agent,
-			 &cli_methods[method], 0, &ops, r);
+	struct rpc_stream *s = request_call(r, method, /* no timeout */ 0, &ops, r);
 
 	r->callbacks = callbacks;
+	r->only_relays |= is_log_method(method) || method == METHOD_ContainerEvents;
 	r->streams[r->streams[0] == NULL ? 0 : 1] = s;
 	(void)!rpc_stream_send(s, first_message);
 	if (callbacks->on_data == NULL)
@@ -188,6 +219,8 @@ void request_run(struct request *r)
 		r->route->handle(r);
 	if (!r->is_waiting && r->err.code != 0)
 		reply_end(r, &r->err);
+	else if (!r->is_waiting && r->only_relays)
+		request_free_answers(r);
 }
 
 static void request_on_timer(struct sw_timer *t)
@@ -253,6 +286,24 @@ static void request_on_writable(struct http_request *http, void *arg)
 		r->callbacks->on_writable(r);
 }
 
+static bool is_read_only_event_reader(const struct request *r)
+{
+	return r->read_only && r->route != NULL && r->route->handle == events_start_stream;
+}
+
+/* A refused request counts too, until it has ended. */
+static int count_event_reader(struct request *r)
+{
+	struct dockerd *d = r->dockerd;
+
+	if (!is_read_only_event_reader(r) ||
+	    ++d->n_read_only_event_readers <= READ_ONLY_EVENT_READERS_MAX)
+		return 0;
+	sw_fail(&r->err, SW_EFULL, "too many readers of events: try again later");
+	d->report_overload(d, r->read_only, r->err.msg);
+	return r->err.code;
+}
+
 static void request_free(struct sw_refcount *refcount)
 {
 	free(container_of(refcount, struct request, refcount));
@@ -271,6 +322,7 @@ static void request_on_end(struct http_request *http, void *arg)
 	}
 	if (r->callbacks->on_close != NULL)
 		r->callbacks->on_close(r);
+	r->dockerd->n_read_only_event_readers -= is_read_only_event_reader(r);
 	request_free_answers(r);
 	json_decref(r->body);
 	json_decref(r->filters);
@@ -302,6 +354,7 @@ void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
 	r->api_minor = match.api_minor;
 	sw_timer_init(&r->timer, d->loop, &r->refcount, request_on_timer);
 	http_set_ops(http, &ops, r);
+	rc = count_event_reader(r) ?: rc;
 	if (rc == 0 && r->route->filters != NULL)
 		rc = filters_parse(http_query(http, "filters"), r->route->filters, &r->filters,
 				   &r->err);

@@ -107,7 +107,8 @@ struct request {
 	size_t next_answer_index;    /* in `answers`; reset whenever the handler runs again */
 	struct item_loop *item_loop; /* the innermost await_each that has not ended; may be NULL */
 	bool is_waiting;             /* an answer or a retry timer is pending */
-	bool finished;               /* the response has ended */
+	bool only_relays; /* a stream of logs or events is open, which needs none of the answers */
+	bool finished;    /* the response has ended */
 	struct sw_refcount refcount;
 };
 
@@ -145,6 +146,9 @@ char *request_get_registry_auth(struct request *r);
 bool passes_field_filters(const struct request *r, const json_t *object);
 /** Runs the handler. */
 void request_run(struct request *r);
+/** Starts an RPC for the request, on the channel that the method needs. */
+struct rpc_stream *request_call(struct request *r, enum cli_method method, uint64_t timeout_ms,
+				const struct rpc_stream_ops *ops, void *arg);
 
 /**
  * Starts a streaming RPC, sends `first_message`, and passes the incoming messages to `callbacks`.
@@ -208,7 +212,10 @@ typedef json_t *request_step(struct request *r, const char *key, json_t *item);
 json_t *await_each(struct request *r, json_t *items, request_step *step);
 /** Continues the calls of await_each that are in progress. Returns whether all of them have ended. */
 bool request_resume_item_loops(struct request *r);
-/** Cancels the call in progress, and frees the answers. */
+/**
+ * Cancels the call in progress, and frees the answers. A stream that no longer needs them should do
+ * so, because they may hold lists of the whole cluster. Its next await_* call is then the first.
+ */
 void request_free_answers(struct request *r);
 
 /* ---- reply.c ---- */

@@ -112,10 +112,10 @@ static const struct route routes[] = {
 	{"GET", "/_ping", system_ping},
 	{"GET", "/version", system_version},
 	{"GET", "/info", system_info},
-	{"GET", "/events", events_start_stream, 0, event_filters},
+	{"GET", "/events", events_start_stream, ROUTE_STREAM, event_filters},
 	{"GET", "/system/df", system_df},
 
-	{"GET", "/swarm", swarm_inspect, ROUTE_MANAGER_ONLY},
+	{"GET", "/swarm", swarm_inspect, ROUTE_MANAGER_ONLY | ROUTE_SHOWS_TOKENS},
 	{"POST", "/swarm/init", swarm_init, ROUTE_JSON_BODY},
 	{"POST", "/swarm/join", swarm_join, ROUTE_JSON_BODY},
 	{"POST", "/swarm/leave", swarm_leave},
@@ -129,14 +129,14 @@ static const struct route routes[] = {
 	{"DELETE", "/nodes/*", nodes_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/services", services_list, ROUTE_MANAGER_ONLY, service_filters},
-	{"GET", "/services/*/logs", logs_stream_service, ROUTE_MANAGER_ONLY},
+	{"GET", "/services/*/logs", logs_stream_service, ROUTE_STREAM | ROUTE_MANAGER_ONLY},
 	{"GET", "/services/*", services_inspect, ROUTE_MANAGER_ONLY},
 	{"POST", "/services/create", services_create, MANAGER_ONLY_WITH_BODY},
 	{"POST", "/services/*/update", services_update, MANAGER_ONLY_WITH_BODY},
 	{"DELETE", "/services/*", services_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/tasks", tasks_list, ROUTE_MANAGER_ONLY, task_filters},
-	{"GET", "/tasks/*/logs", logs_stream_task, ROUTE_MANAGER_ONLY},
+	{"GET", "/tasks/*/logs", logs_stream_task, ROUTE_STREAM | ROUTE_MANAGER_ONLY},
 	{"GET", "/tasks/*", tasks_inspect, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/secrets", secret_or_config_list, ROUTE_MANAGER_ONLY, secret_config_filters},
@@ -170,32 +170,34 @@ static const struct route routes[] = {
 
 	{"GET", "/images/json", images_list, 0, image_filters},
 	{"GET", "/images/search", .unsupported_hint = "search on the registry's website"},
-	{"GET", "/images/get", images_save, ROUTE_SENSITIVE},
-	{"GET", "/images/*/get", images_save, ROUTE_SENSITIVE},
+	{"GET", "/images/get", images_save, ROUTE_STREAM | ROUTE_SENSITIVE},
+	{"GET", "/images/*/get", images_save, ROUTE_STREAM | ROUTE_SENSITIVE},
 	{"GET", "/images/*/json", images_inspect},
 	{"GET", "/images/*/history", images_history, ROUTE_SENSITIVE},
-	{"POST", "/images/create", registry_pull},
-	{"POST", "/images/load", images_load},
+	{"POST", "/images/create", registry_pull, ROUTE_STREAM},
+	{"POST", "/images/load", images_load, ROUTE_STREAM},
 	{"POST", "/images/prune", images_prune, 0, image_prune_filters},
 	{"POST", "/images/*/tag", images_tag},
-	{"POST", "/images/*/push", registry_push, ROUTE_JSON_BODY},
+	{"POST", "/images/*/push", registry_push, ROUTE_STREAM | ROUTE_JSON_BODY},
 	{"DELETE", "/images/*", images_remove, ROUTE_PRECONDITION_409},
 	{"POST", "/auth", registry_login, ROUTE_JSON_BODY},
 	{"GET", "/distribution/*/json", registry_resolve, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE},
-	{"POST", "/build", builder_start},
+	{"POST", "/build", builder_start, ROUTE_STREAM},
 	{"POST", "/build/prune", images_prune_build_cache, 0, build_prune_filters},
 	{"POST", "/build/cancel", .unsupported_hint = "to cancel a build, close its connection"},
-	{"POST", "/session", buildkit_serve_session},
-	{"POST", "/grpc", buildkit_serve_control},
+	{"POST", "/session", buildkit_serve_session, ROUTE_STREAM},
+	{"POST", "/grpc", buildkit_serve_control, ROUTE_STREAM},
 	{"POST", "/commit", archive_commit, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
 
 	{"GET", "/containers/json", containers_list, 0, container_filters},
 	{"GET", "/containers/*/json", containers_inspect},
-	{"GET", "/containers/*/logs", logs_stream_container},
-	{"GET", "/containers/*/stats", stats_send_resource_usage, ROUTE_PRECONDITION_409},
+	{"GET", "/containers/*/logs", logs_stream_container, ROUTE_STREAM},
+	{"GET", "/containers/*/stats", stats_send_resource_usage,
+	 ROUTE_STREAM | ROUTE_PRECONDITION_409},
 	{"GET", "/containers/*/top", stats_list_processes, ROUTE_PRECONDITION_409},
-	{"GET", "/containers/*/archive", archive_get, ROUTE_SENSITIVE | ROUTE_PRECONDITION_409},
-	{"PUT", "/containers/*/archive", archive_put, ROUTE_PRECONDITION_409},
+	{"GET", "/containers/*/archive", archive_get,
+	 ROUTE_STREAM | ROUTE_SENSITIVE | ROUTE_PRECONDITION_409},
+	{"PUT", "/containers/*/archive", archive_put, ROUTE_STREAM | ROUTE_PRECONDITION_409},
 	{"POST", "/containers/create", containers_create, MANAGER_ONLY_WITH_BODY},
 	{"POST", "/containers/prune", containers_prune, 0, prune_filters},
 	{"POST", "/containers/*/start", containers_start, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
@@ -203,11 +205,12 @@ static const struct route routes[] = {
 	{"POST", "/containers/*/restart", containers_restart, ROUTE_PRECONDITION_409},
 	{"POST", "/containers/*/kill", containers_kill, ROUTE_PRECONDITION_409},
 	{"POST", "/containers/*/resize", containers_resize, ROUTE_PRECONDITION_409},
-	{"POST", "/containers/*/wait", containers_wait, ROUTE_PRECONDITION_409},
-	{"POST", "/containers/*/attach", exec_attach, ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/wait", containers_wait, ROUTE_STREAM | ROUTE_PRECONDITION_409},
+	{"POST", "/containers/*/attach", exec_attach, ROUTE_STREAM | ROUTE_PRECONDITION_409},
 	{"POST", "/containers/*/exec", exec_create, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
 	{"GET", "/containers/*/attach/ws", .unsupported_hint = "use POST /containers/ID/attach"},
-	{"GET", "/containers/*/export", archive_export, ROUTE_SENSITIVE | ROUTE_PRECONDITION_409},
+	{"GET", "/containers/*/export", archive_export,
+	 ROUTE_STREAM | ROUTE_SENSITIVE | ROUTE_PRECONDITION_409},
 	{"GET", "/containers/*/changes", archive_list_changes,
 	 ROUTE_SENSITIVE | ROUTE_PRECONDITION_409},
 	{"POST", "/containers/*/pause", containers_pause, ROUTE_PRECONDITION_409},
@@ -220,7 +223,8 @@ static const struct route routes[] = {
 	{"DELETE", "/containers/*", containers_remove, ROUTE_PRECONDITION_409},
 
 	{"GET", "/exec/*/json", exec_inspect, ROUTE_SENSITIVE},
-	{"POST", "/exec/*/start", exec_start, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
+	{"POST", "/exec/*/start", exec_start,
+	 ROUTE_STREAM | ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
 	{"POST", "/exec/*/resize", exec_resize},
 
 	{"GET", "/plugins", system_plugin_list},
@@ -298,4 +302,21 @@ int routes_find(const char *method, const char *path, bool read_only, struct rou
 		return sw_fail(err, SW_EUNSUPP, "%s %.200s is not supported: %s", method, path,
 			       found->unsupported_hint);
 	return 0;
+}
+
+bool routes_is_stream(const char *method, const char *path)
+{
+	struct route_match match;
+	struct sw_error ignored;
+	int rc = routes_find(method, path, /* read_only */ false, &match, &ignored);
+
+	free(match.name);
+	return rc == 0 && (match.route->flags & ROUTE_STREAM) != 0;
+}
+
+bool route_only_looks(const struct route *route, bool read_only)
+{
+	bool hands_out_secrets = (route->flags & (ROUTE_SENSITIVE | ROUTE_SHOWS_TOKENS)) != 0;
+
+	return read_only || (sw_streq(route->method ?: "", "GET") && !hands_out_secrets);
 }

@@ -11,6 +11,8 @@ enum route_flag {
 	ROUTE_JSON_BODY = 2,        /* the request has a JSON body */
 	ROUTE_SENSITIVE = 4,        /* refused on the read-only socket, even though it is a GET */
 	ROUTE_PRECONDITION_409 = 8, /* a failed precondition gives status 409 instead of 400 */
+	ROUTE_STREAM = 16,       /* may last for long, so it takes no place from short requests */
+	ROUTE_SHOWS_TOKENS = 32, /* has the join tokens, except on the read-only socket */
 };
 
 struct route {
@@ -31,6 +33,13 @@ struct route_match {
 /** Finds the route for a request. `read_only` is set for requests on the read-only socket. */
 int routes_find(const char *method, const char *path, bool read_only, struct route_match *ret,
 		struct sw_error *err) SW_MUST_CHECK;
+/** Whether the request's route has ROUTE_STREAM. */
+bool routes_is_stream(const char *method, const char *path);
+/**
+ * Whether the route is a list, an inspection, a log or statistics. It may make no call that the audit
+ * trail records, since tools poll it.
+ */
+bool route_only_looks(const struct route *route, bool read_only);
 
 /* The handlers, grouped by file. */
 route_handler system_ping, system_version, system_info, system_df, system_plugin_list,

@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 enum { SAMPLE_INTERVAL_MS = 1000 };
+/* A stream skips the samples that a busy or restarting node does not deliver, for this long. */
+enum { SILENCE_MAX_MS = 30000 };
 
 /* ---- stats ---- */
 
@@ -20,6 +22,16 @@ struct sample {
 	uint64_t monotonic_ns;
 	uint64_t cpu_ns; /* the CPU time that the container has used */
 	uint64_t n_periods, n_throttled_periods, throttled_ns;
+};
+
+/* All that a request keeps from one sample to the next. */
+struct stats_state {
+	uint64_t task_id, node_id;
+	bool is_local;
+	struct container_id id;
+	struct sample previous; /* all zeros before the first */
+	uint64_t sampled_ms;    /* on the event loop's clock */
+	char name[];
 };
 
 /*
@@ -74,20 +86,18 @@ static json_t *block_io_entry(const char *operation, uint64_t n_bytes)
 }
 
 /*
- * Returns the container's statistics. A stopped container reports zero usage. Replaces *previous
- * with the new sample.
+ * Returns the container's statistics. A stopped container reports zero usage. Replaces
+ * state->previous with the new sample.
  */
-static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usage,
-			  struct sample *previous)
+static json_t *stats_json(struct stats_state *state, const Pb__NodeUsage *node_usage)
 {
+	struct sample *previous = &state->previous;
 	static const Pb__TaskUsage no_usage = PB__TASK_USAGE__INIT;
 	const Pb__TaskUsage *usage = node_usage->n_tasks > 0 ? node_usage->tasks[0] : &no_usage;
 	const struct sample now = {
 		sw_wall_ms(),       node_usage->time_ns,          usage->cpu_ns,
 		usage->cpu_periods, usage->cpu_throttled_periods, usage->cpu_throttled_ns};
-	sw_autofree char *name = container_name(c);
-	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).text, "name",
-			      "/", name);
+	json_t *j = json_pack("{ssss+}", "id", state->id.text, "name", "/", state->name);
 
 	set_json_at_path(j, "read", time_to_json(now.wall_ms));
 	set_json_at_path(j, "preread", time_to_json(previous->wall_ms));
@@ -106,15 +116,35 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	return j;
 }
 
-static const Pb__NodeUsage *await_usage(struct request *r, const struct found_container *c)
+/* Returns NULL if the request is waiting or has failed. */
+static struct stats_state *await_state(struct request *r)
+{
+	struct found_container found;
+	struct stats_state *state;
+
+	if (r->state != NULL || !find_container(r, &found))
+		return r->state;
+	sw_autofree char *name = container_name(found.info);
+
+	r->state = state = sw_alloc(sizeof *state + strlen(name) + 1);
+	state->task_id = found.location.task_id;
+	state->node_id = found.location.node_id;
+	state->is_local = found.is_local;
+	state->id = container_id(found.location.task_id);
+	memcpy(state->name, name, strlen(name) + 1);
+	request_free_answers(r);
+	return state;
+}
+
+static const Pb__NodeUsage *await_usage(struct request *r, const struct stats_state *c)
 {
 	Pb__UsageRequest req = PB__USAGE_REQUEST__INIT;
 	const Pb__UsageReply *reply;
 
-	req.task_id = c->location.task_id;
+	req.task_id = c->task_id;
 	if (c->is_local)
 		return await_rpc(r, METHOD_TaskUsage, &req);
-	req.nodes = (uint64_t *)&c->location.node_id;
+	req.nodes = (uint64_t *)&c->node_id;
 	req.n_nodes = 1;
 	if ((reply = await_rpc(r, METHOD_Usage, &req)) == NULL)
 		return NULL;
@@ -125,23 +155,33 @@ static const Pb__NodeUsage *await_usage(struct request *r, const struct found_co
 	return NULL;
 }
 
-/*
- * Runs once per sample; request_retry_in schedules the next run. r->state holds the previous
- * sample.
- */
+static void skip_missing_sample(struct request *r, const struct stats_state *state)
+{
+	bool has_recent_sample = r->reply_format != REPLY_NOT_STARTED &&
+				 uv_now(r->dockerd->loop) - state->sampled_ms < SILENCE_MAX_MS;
+
+	if (has_recent_sample && request_ignore_error(r, SW_EUNAVAIL))
+		request_retry_in(r, SAMPLE_INTERVAL_MS);
+}
+
+/* Runs once per sample; request_retry_in schedules the next run. */
 void stats_send_resource_usage(struct request *r)
 {
-	struct found_container found;
+	struct stats_state *state = await_state(r);
 	bool is_streaming = query_parse_flag(http_query(r->http, "stream") ?: "true"),
-	     is_first_sample = r->state == NULL;
+	     is_first_sample;
 	sw_autojson json_t *j = NULL;
 	const Pb__NodeUsage *node_usage;
 
-	if (!find_container(r, &found) || (node_usage = await_usage(r, &found)) == NULL)
+	if (state == NULL)
 		return;
-	if (is_first_sample)
-		r->state = sw_new(struct sample);
-	j = stats_json(found.info, node_usage, r->state);
+	if ((node_usage = await_usage(r, state)) == NULL) {
+		skip_missing_sample(r, state);
+		return;
+	}
+	is_first_sample = state->previous.wall_ms == 0;
+	state->sampled_ms = uv_now(r->dockerd->loop);
+	j = stats_json(state, node_usage);
 	/*
 	 * CPU usage is computed from two samples, so a non-streamed response waits for the second
 	 * one, unless the client set `one-shot`.

@@ -245,10 +245,10 @@ done <<'TXT'
 TXT
 check "truncated, malformed and oversized requests are refused" faulty_client send_bad_requests
 check "the bad requests have changed nothing" within 60 output_is web ctl n1 service ls --format '{{.Name}}'
-check "the full-access socket allows only 256 connections" \
-	via_node n3 faulty_client open_too_many_connections 256
-check "the read-only socket allows only 128 connections" \
-	via_node n2 via_read_only_socket faulty_client open_too_many_connections 128
+check "the full-access socket allows only 4,000 connections" \
+	via_node n3 faulty_client open_too_many_connections 4000
+check "and so does the read-only socket" \
+	via_node n2 via_read_only_socket faulty_client open_too_many_connections 4000
 check "connections are accepted again afterward" within 60 output_is OK via_node n3 api /_ping
 check "a filter with too many patterns is refused" \
 	output_matches "at most 32" \

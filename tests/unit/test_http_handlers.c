@@ -28,9 +28,18 @@
 enum { TEXT_MAX = 1 << 15 };
 
 static struct rpc_channel agent = {"agent"}, manager = {"manager"};
+
+static void report_overload(struct dockerd *d, bool read_only, const char *message)
+{
+	mock_print("the agent is told: %s", message);
+}
+
 /* `builds_dir` can't be created, so the thread that runs a build fails immediately. */
 static struct dockerd dockerd = {.agent = &agent,
 				 .manager = &manager,
+				 .agent_logs = &agent,
+				 .manager_logs = &manager,
+				 .report_overload = report_overload,
 				 .builds_dir = "/dev/null/builds",
 				 .execs = {&dockerd.execs, &dockerd.execs}};
 static struct dashboard *dashboard;
@@ -84,6 +93,11 @@ static void send_read_only_request(char *args)
 static void add_read_only_cache_bytes(char *args)
 {
 	dockerd.read_only_cache_bytes += (size_t)atol(args);
+}
+
+static void print_read_only_cache_bytes(char *args)
+{
+	mock_print("%zu bytes are cached", dockerd.read_only_cache_bytes);
 }
 
 static void add_exec_bytes(char *args)
@@ -285,8 +299,9 @@ static const struct transcript_command commands[] = {
 	/* METHOD BYTES: sets the amount of unsent data */
 	{"set-unsent", mock_calls_set_queued_bytes},
 	{"add-cache-bytes", add_read_only_cache_bytes}, /* N: adds to read_only_cache_bytes */
-	{"add-exec-bytes", add_exec_bytes},             /* N: adds to the memory used by execs */
-	{"build-prints", deliver_build_output},         /* TEXT, in which ~ is a newline */
+	{"cache-bytes", print_read_only_cache_bytes},
+	{"add-exec-bytes", add_exec_bytes},     /* N: adds to the memory used by execs */
+	{"build-prints", deliver_build_output}, /* TEXT, in which ~ is a newline */
 	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},

@@ -2,6 +2,7 @@
 """faults.py NAME [ARG...]: runs the function NAME. Most functions act as faulty clients of $DOCKER_HOST."""
 import json
 import os
+import resource
 import socket
 import sys
 
@@ -39,7 +40,8 @@ def send_bad_requests():
 
 def open_too_many_connections(limit):
     """Opens as many connections as the server allows, and expects the next one to be refused."""
-    connections = [connect_and_send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    connections = [connect_and_send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
     assert all(s.recv(12) == b"HTTP/1.1 200" for s in connections)
     assert read_error_status(connect_and_send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
 
