@@ -765,12 +765,15 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 	sw_autofree char *volumes_dir = sw_asprintf("%s/volumes", a->options.state_dir);
 	sw_autofree char *containers_dir = sw_asprintf("%s/containers", a->options.state_dir);
 	sw_autofree char *run_dir = sw_asprintf("%s/containers", a->options.run_dir);
+	sw_autofree char *layer_links_dir =
+		sw_asprintf("%s/image/overlay2/layerdb/mounts", a->options.state_dir);
 	struct rt_options options = {
 		.state_dir = containers_dir,
 		.run_dir = run_dir,
 		.runtime = a->options.runtime,
 		.shim = a->options.shim,
 		.cgroup_parent = a->cgroup_parent,
+		.layer_links_dir = layer_links_dir,
 		.cdi_dirs = a->options.cdi_dirs,
 		.ctx = a,
 		.on_exit = agent_on_container_exit,

@@ -573,6 +573,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 		rt->seccomp_cache = rt_seccomp_cache_new();
 	rt->shim = sw_strdup(options->shim);
 	rt->cgroup_parent = sw_strdup(options->cgroup_parent);
+	rt->layer_links_dir = sw_strdup(options->layer_links_dir);
 	rt->log_max_size = options->log_max_size ?: RT_DEFAULT_LOG_FILE_BYTES;
 	rt->log_max_files = options->log_max_files ?: RT_DEFAULT_LOG_FILES;
 	rt->cdi_dirs = options->cdi_dirs;

@@ -43,14 +43,15 @@ struct rt_exit {
 enum { RT_DEFAULT_LOG_FILE_BYTES = 10 << 20, RT_DEFAULT_LOG_FILES = 3 };
 
 struct rt_options {
-	const char *state_dir;     /* survives a reboot: container directories and logs */
-	const char *run_dir;       /* need not survive a reboot: runtime state and secrets */
-	const char *runtime;       /* the OCI runtime's name or path; NULL selects "crun" */
-	const char *shim;          /* path of swarm-shim, each container's parent process */
-	const char *cgroup_parent; /* such as "/swarm-NODE"; unique to each agent on a host */
-	int64_t log_max_size;      /* bytes per file; 0 selects the default of 10 MiB */
-	int log_max_files;         /* 0 selects the default of 3 */
-	char *const *cdi_dirs;     /* a string vector, which must stay valid */
+	const char *state_dir;       /* survives a reboot: container directories and logs */
+	const char *run_dir;         /* need not survive a reboot: runtime state and secrets */
+	const char *runtime;         /* the OCI runtime's name or path; NULL selects "crun" */
+	const char *shim;            /* path of swarm-shim, each container's parent process */
+	const char *cgroup_parent;   /* such as "/swarm-NODE"; unique to each agent on a host */
+	const char *layer_links_dir; /* see layer_links.h; may be NULL */
+	int64_t log_max_size;        /* bytes per file; 0 selects the default of 10 MiB */
+	int log_max_files;           /* 0 selects the default of 3 */
+	char *const *cdi_dirs;       /* a string vector, which must stay valid */
 	void *ctx;
 	/**
 	 * Called once for each container that exits, including those that exited while no agent was

@@ -28,6 +28,7 @@ struct rt_op_queue {
 struct rt {
 	uv_loop_t *loop;
 	char *state_dir, *run_dir, *runtime, *shim, *cgroup_parent; /* as in struct rt_options */
+	char *layer_links_dir;                                      /* likewise */
 	char *runtime_root; /* the OCI runtime's state directory (--root) */
 	char *secrets_dir;  /* on tmpfs; holds the secrets and configs of all containers */
 	int64_t log_max_size;

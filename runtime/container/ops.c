@@ -22,6 +22,7 @@
 #include "runtime/container/crun.h"
 #include "runtime/container/driver.h"
 #include "runtime/container/image_mounts.h"
+#include "runtime/container/layer_links.h"
 #include "runtime/container/limits.h"
 #include "runtime/container/log_driver.h"
 #include "runtime/container/mounted.h"
@@ -246,6 +247,8 @@ static int create_container(struct rt_op *op)
 		rc = rt_require_tmpfs(rt->run_dir, &op->err);
 	if (rc == 0)
 		rc = rt_prepare_bundle(&bundle_args, &overlay_options, &op->err);
+	if (rc == 0)
+		rt_layer_link_add(rt->layer_links_dir, c->dir, op->spec.long_id);
 	if (rc == 0 && !op->spec.files_only)
 		rc = spawn_shim(op, overlay_options, &op->err);
 	if (rc == 0 && mount_warning != NULL)
@@ -443,6 +446,8 @@ static int remove_container(struct rt_op *op)
 		rc = vol_remove_anonymous(c->rt->volumes, c->record.id, &op->err);
 	if (rc == 0 && c->kept_log_dir != NULL)
 		move_log_away(c);
+	if (rc == 0)
+		rt_layer_link_remove(c->rt->layer_links_dir, c->dir);
 	return rc != 0 ? rc : sw_remove_tree(op->container->dir, &op->err);
 }
 
