@@ -15,7 +15,7 @@ enum {
 	DEFAULT_PORT = 9323,
 	MAX_CONNECTIONS = 32,
 	MAX_HEADER_BYTES = 8192,
-	MAX_REPLY_BYTES = 16 << 20
+	MAX_REPLY_BYTES = 64 << 20 /* a container takes about 10 KB */
 };
 enum { CALL_TIMEOUT_MS = 5000, LISTEN_RETRY_DELAY_MS = 10000 };
 /* /healthz fails once this node has been detached (not connected to a manager) for this long. */

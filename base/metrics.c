@@ -43,6 +43,17 @@ void sw_metric_add(struct sw_metric m, double value, ...)
 	sw_buf_addf(m.out, "%s %.15g\n", n_labels > 0 ? "}" : "", value);
 }
 
+void sw_metric_append_label(struct sw_buf *labels, const char *name, const char *value)
+{
+	sw_buf_addf(labels, "%s%s=", labels->len > 0 ? "," : "", name);
+	add_quoted(labels, value);
+}
+
+void sw_metric_add_labeled(struct sw_metric m, double value, const char *labels)
+{
+	sw_buf_addf(m.out, "%s{%s} %.15g\n", m.name, labels, value);
+}
+
 void sw_metric_write_gauge(struct sw_buf *out, const char *name, const char *help, double value)
 {
 	sw_metric_add(sw_metric_begin(out, name, "gauge", help), value, NULL);

@@ -14,6 +14,9 @@ struct sw_metric sw_metric_begin(struct sw_buf *out, const char *name, const cha
 				 const char *help);
 /** Adds a sample. The variable arguments are label names and values in pairs, followed by NULL. */
 void sw_metric_add(struct sw_metric m, double value, ...) __attribute__((sentinel));
+/** Appends a label to a list for sw_metric_add_labeled, which suits labels that many samples share. */
+void sw_metric_append_label(struct sw_buf *labels, const char *name, const char *value);
+void sw_metric_add_labeled(struct sw_metric m, double value, const char *labels);
 /** Writes a gauge with one sample and no labels. */
 void sw_metric_write_gauge(struct sw_buf *out, const char *name, const char *help, double value);
 

@@ -1,9 +1,11 @@
 #include "agent/history/recorder.h"
 
 #include "agent/history/alarms.h"
+#include "agent/history/container_metrics.h"
 #include "agent/history/keeper.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/metrics.h"
 #include "base/str.h"
 #include "proto/container.h"
 #include "proto/methods.h"
@@ -29,6 +31,7 @@ struct recorder {
 	struct alarms alarms;
 	struct sw_timer timer;
 
+	Pb__NodeUsage *last_reading; /* NULL before the first */
 	bool is_reading;
 	uint64_t read_at_ms; /* monotonic: when the last reading began */
 	int64_t due_slot_ms; /* the start of the interval that awaits its sample, or 0 */
@@ -118,6 +121,8 @@ static void recorder_on_reading(const Pb__NodeUsage *reading, void *arg)
 	r->is_reading = false;
 	if (!is_recording(r))
 		return;
+	msg_cleanup(&r->last_reading);
+	r->last_reading = msg_clone(&reading->base);
 	ledger_add_reading(&r->ledger, reading, r->sampled_at_ms == 0);
 	for (size_t i = 0; i < reading->n_tasks; i++) {
 		const Pb__TaskUsage *u = reading->tasks[i];
@@ -297,15 +302,36 @@ void recorder_forget_cluster(struct recorder *r)
 	alarms_fini(&r->alarms);
 	ledger_fini(&r->ledger);
 	keeper_forget(r->keeper);
+	msg_cleanup(&r->last_reading);
 	r->sampled_at_ms = 0;
 	r->marks_since_ms = 0;
 }
 
 /* ---- readers ---- */
 
+static void write_container_metrics(const struct recorder *r, struct sw_buf *out)
+{
+	sw_autofree Pb__Container *containers = NULL;
+	size_t n = 0, capacity = 0;
+	Pb__Container c;
+
+	for (uint64_t id = 0; tasks_describe_next(r->env.calls->tasks, id, &c);) {
+		id = c.assignment->task->id;
+		sw_grow(containers, capacity, n + 1);
+		containers[n++] = c;
+	}
+	container_metrics_write(containers, n, r->last_reading, sw_wall_ms(), out);
+	sw_metric_write_gauge(out, "machine_memory_bytes", "The host's memory.",
+			      (double)r->last_reading->memory);
+	sw_metric_write_gauge(out, "machine_cpu_cores", "The host's logical CPUs.",
+			      (double)sysconf(_SC_NPROCESSORS_ONLN));
+}
+
 void recorder_write_metrics(struct recorder *r, struct sw_buf *out)
 {
 	ledger_write_metrics(&r->ledger, out);
+	if (r->last_reading != NULL)
+		write_container_metrics(r, out);
 	if (r->sampled_at_ms != 0 && sw_mono_ms() - r->read_at_ms >= READING_PAUSE_MS)
 		start_reading(r);
 }

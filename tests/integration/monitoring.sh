@@ -27,7 +27,7 @@ lint_metrics() {
 }
 # unknown_metrics FILE...: prints each metric that these files mention but that the leader does not export.
 unknown_metrics() {
-	grep -ohE 'swarm_[a-z_]+' "$@" |
+	grep -ohP '\b(swarm|container(?!_label)|machine)_[a-z_]+' "$@" |
 		while read -r metric; do grep -q "^# TYPE $metric " "$work_dir/metrics" || echo "$metric"; done
 }
 

@@ -2,6 +2,7 @@
 // with: lib/msg_text.c lib/no_fsync.c
 /* Tests a node's side of history: the ledger of services, the trends, and the file. */
 #include "agent/history/alarms.h"
+#include "agent/history/container_metrics.h"
 #include "agent/history/history_db.h"
 #include "base/fs.h"
 #include "base/str.h"
@@ -359,6 +360,78 @@ static void a_request_without_valid_steps_is_refused(void **state)
 	assert_string_equal(err.msg, "the request for history has no valid kind or steps");
 }
 
+/* ---- containers' metrics ---- */
+
+#define LABELS_OF_A "name=\"a\\\"\",image=\"i\""
+
+/* Writes the metrics of one container, whose task's ID is 1. */
+static const char *container_metrics(const char *state, const char *usage)
+{
+	sw_autofree char *source = sw_asprintf(
+		"state: %s started_ms: 1500 status { restarts: 3 } assignment { task { id: 1 } } "
+		"revision { task { standalone { name: \"a\\\"\" image: i } "
+		"limits { nano_cpus: 500000000 } container { labels { key: password value: hunter2 "
+		"} "
+		"labels { key: com.docker.compose.project value: \"\377\" } } } }",
+		state);
+	sw_automsg Pb__Container *c = msg_text_read(&pb__container__descriptor, source);
+	sw_automsg Pb__NodeUsage *reading = msg_text_read(&pb__node_usage__descriptor, usage);
+
+	sw_buf_reset(&text);
+	container_metrics_write(c, 1, reading, T0, &text);
+	return sw_buf_str(&text);
+}
+
+/* Returns -1 if the metric has no sample. */
+static int64_t sample_of(const char *metrics, const char *name)
+{
+	sw_autofree char *start = sw_asprintf("\n%s{", name);
+	const char *line = strstr(metrics, start);
+
+	return line != NULL ? atoll(strstr(line, "} ") + 1) : -1;
+}
+
+static void a_container_has_the_same_metrics_under_both_cgroup_versions(void **state)
+{
+	static const char *const stats[] = {"rss 1\\ntotal_cache 20\\ntotal_rss 10",
+					    "anon 10\\nfile_mapped 1\\nfile 20"};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(stats); i++) {
+		sw_autofree char *usage = sw_asprintf(
+			"tasks { task_id: 1 cpu_ns: 2000000000 memory_stat: \"%s\" }", stats[i]);
+		const char *metrics = container_metrics("CONTAINER_RUNNING", usage);
+
+		assert_non_null(strstr(metrics, LABELS_OF_A ",cpu=\"total\"} 2\n"));
+		assert_int_equal(sample_of(metrics, "container_memory_rss"), 10);
+		assert_int_equal(sample_of(metrics, "container_memory_cache"), 20);
+		assert_int_equal(sample_of(metrics, "container_spec_cpu_quota"), 50000);
+		assert_int_equal(sample_of(metrics, "container_network_receive_bytes_total"), -1);
+	}
+}
+
+static void only_a_running_container_has_usage(void **state)
+{
+	static const struct {
+		const char *state, *usage;
+		int64_t restarts;
+	} cases[] = {
+		{"CONTAINER_RUNNING", "tasks { task_id: 2 cpu_ns: 1 }", 3},
+		{"CONTAINER_RUNNING", "tasks { task_id: 1 }", 3}, /* it exited during the reading */
+		{"CONTAINER_RESTARTING", "tasks { task_id: 1 cpu_ns: 1 }", 3},
+		{"CONTAINER_EXITED", "tasks { task_id: 1 cpu_ns: 1 }", -1},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		const char *metrics = container_metrics(cases[i].state, cases[i].usage);
+
+		assert_int_equal(sample_of(metrics, "container_cpu_usage_seconds_total"), -1);
+		assert_int_equal(sample_of(metrics, "swarm_container_restarts_total"),
+				 cases[i].restarts);
+	}
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -374,6 +447,8 @@ int main(void)
 		TEST(old_samples_get_coarse_and_then_go),
 		TEST(a_clock_that_jumps_loses_nothing_else),
 		TEST(marks_are_folded_and_a_crash_loop_pushes_out_no_deploy),
+		TEST(a_container_has_the_same_metrics_under_both_cgroup_versions),
+		TEST(only_a_running_container_has_usage),
 		TEST(a_damaged_sample_is_a_gap),
 		TEST(a_damaged_file_is_set_aside),
 		TEST(a_request_without_valid_steps_is_refused),
