@@ -64,6 +64,13 @@ use_current_restic() { # instead of the system's; call it before start_lab
 	[ -x "$repo_dir/build/restic/bin/restic" ] || { echo "skipped: no current restic in build/restic"; exit 77; }
 	PATH=$repo_dir/build/restic/bin:$PATH
 }
+use_traefik() { # sets $traefik and $compose to current programs, which Debian 12 lacks
+	[ -x "$repo_dir/build/traefik/bin/traefik" ] ||
+		micromamba create -qy -p "$repo_dir/build/traefik" --override-channels -c conda-forge traefik docker-compose ||
+		{ echo "skipped: micromamba can't install Traefik"; exit 77; }
+	# shellcheck disable=SC2034 # for the caller
+	traefik=$repo_dir/build/traefik/bin/traefik compose=$repo_dir/build/traefik/bin/docker-compose
+}
 start_lab() { # NODES MANAGERS [OPTION...]: NODES is the total number of nodes, including the managers
 	echo "== starting the lab (nodes: $1, managers: $2)"
 	"$lab_script" up --nodes "$1" --managers "$2" "${@:3}" ||

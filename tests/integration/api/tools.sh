@@ -1,18 +1,15 @@
 #!/bin/bash
-# Tests Traefik 3, Docker Compose 2 or later, and sen (a terminal UI for Docker) against the Docker API. Only sen is
-# available in Debian 12, so you must install the other two and put them on the PATH:
-#
-#   micromamba create -p build/tools -c conda-forge traefik docker-compose
-#   PATH=$PWD/build/tools/bin:$PATH tests/integration/api/tools.sh
+# Test: slow, 120 s
+# Tests Traefik 3, a current Docker Compose, and sen (a terminal UI for Docker) against the Docker API.
 set -uo pipefail
 LAB=${LAB:-tools}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 . "$integration_dir/api/lib.sh"
 "$repo_dir/deploy/install-deps" tools || { echo "skipped: sen can't be installed"; exit 77; }
-traefik=$(command -v traefik) || { echo "skipped: traefik is not on the PATH"; exit 77; }
+use_traefik
 
 start_lab 4 3
-echo "== Traefik $(traefik version | awk 'NR == 1 { print $2 }'), running as a service that uses the read-only socket"
+echo "== Traefik $("$traefik" version | awk 'NR == 1 { print $2 }'), running as a service that uses the read-only socket"
 cat >"$work_dir/stack.yml" <<YML
 version: "3.9"
 x-site: &site
@@ -75,7 +72,7 @@ check "sen draws graphs" screen_shows 'Memory .*[1-9][0-9.]* [kM]i?B'
 check "sen lists processes" screen_shows '\[[0-9]+\] httpd'
 private_tmux kill-server
 
-echo "== $(docker-compose version | head -n 1)"
+echo "== $("$compose" version | head -n 1)"
 cat >"$work_dir/compose.yml" <<'YML'
 services:
   server: { image: nginx, networks: [front, back], volumes: ["cache:/cache"] }
@@ -83,7 +80,7 @@ services:
 networks: { front: {}, back: {} }
 volumes: { cache: {} }
 YML
-compose() { timeout 300 docker-compose -f "$work_dir/compose.yml" -p c "$@"; }
+compose() { timeout 300 "$compose" -f "$work_dir/compose.yml" -p c "$@"; }
 check "'compose up' succeeds" compose up -d
 check "one service finds the other by name" output_is 0 docker_cli wait c-client-1
 check "'compose ps' lists the server" output_matches "c-server-1 .* Up" compose ps
