@@ -44,6 +44,18 @@ static Pb__ContainerState container_state_of(const struct task *t)
 					 : PB__CONTAINER_STATE__CONTAINER_RESTARTING;
 }
 
+/* A service's task without a network has only its egress interface, which is on the same bridge. */
+static uint32_t lone_task_address(const struct task *t)
+{
+	const Pb__TaskSpec *spec = t->revision->task;
+	bool has_only_egress =
+		spec->standalone == NULL && spec->n_networks == 0 && *spec->network_mode == 0;
+
+	return has_only_egress && t->holds_sandbox && *t->env->net != NULL
+		       ? net_sandbox_egress_address(*t->env->net, t->id)
+		       : 0;
+}
+
 static void describe_container(struct task *t, Pb__Container *c)
 {
 	pb__container__init(c);
@@ -53,11 +65,12 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->state = container_state_of(t);
 	c->started_ms =
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
+	c->finished_ms = t->exited_wall_ms;
 	c->failing_streak = t->probe.health.failing_streak;
 	c->probes = t->probe.log;
 	c->n_probes = t->probe.n_log;
 	c->hostname_is_id = t->hostname_is_id;
-	c->bridge_address = task_bridge_address(t);
+	c->bridge_address = task_bridge_address(t) ?: lone_task_address(t);
 	c->changing = t->standalone.must_update_networks || t->standalone.must_update_limits ||
 		      t->standalone.is_updating;
 	c->start_error = t->standalone.start_error ?: c->start_error;
@@ -78,7 +91,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 		c->image_id = (char *)rt_image_id(t->container);
 	if (c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		c->pid = (uint32_t)rt_container_pid(t->container);
-	c->finished_ms = rt_exit_info(t->container)->exited_at_ms;
+	c->finished_ms = rt_exit_info(t->container)->exited_at_ms ?: c->finished_ms;
 	c->oom_killed = rt_exit_info(t->container)->oom_killed;
 	const struct rt_data *data = rt_data_of(t->container);
 

@@ -752,6 +752,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	hooks_cancel(t);
 	t->status.paused = false;
 	t->status.exit_code = e->code;
+	t->exited_wall_ms = e->exited_at_ms;
 	record_kill(t, e);
 	emit_exit_events(t, e);
 	effective_exit.code = unhealthy && e->code == 0 ? 1 : e->code;
