@@ -6,10 +6,9 @@
 #include "proto/container.h"
 #include "base/id.h"
 #include "base/mem.h"
-#include "base/path.h"
 #include "base/str.h"
 #include "cli/map/container_options.h"
-#include "cli/map/map.h"
+#include "cli/map/container_parts.h"
 #include "cli/map/written.h"
 #include "cli/output/human.h"
 #include "cli/output/output.h"
@@ -18,6 +17,7 @@
 #include "proto/container_options.h"
 #include "proto/enum_names.h"
 #include "proto/grant.h"
+#include "proto/image_name.h"
 #include "proto/log_driver.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -78,9 +78,29 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *spec,
 				   json_at_path(image_config, "ExposedPorts"));
 }
 
+/* The managers add a digest to the image's name, which Compose does not. */
+static void write_config_of_project(json_t *config, const Pb__Container *c)
+{
+	const Pb__ContainerSpec *spec = c->revision->task->container;
+	const char *written = msg_kv_get(c->assignment->service_labels,
+					 c->assignment->n_service_labels, IMAGE_LABEL);
+
+	/* During an update, the service's label may be about a later image than this one. */
+	if (written != NULL && !image_is_pinned(written) &&
+	    image_equal_ignoring_digest(written, spec->image))
+		set_json_text_at_path(config, "Image", written);
+	if (*c->image_id != 0)
+		json_object_set_new(json_object_get(config, "Labels"), "com.docker.compose.image",
+				    json_string(c->image_id));
+	if (spec->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS)
+		json_object_set_new(config, "StopTimeout",
+				    json_integer((json_int_t)(spec->stop_grace_ms / 1000)));
+}
+
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
+	bool is_plain = spec->standalone != NULL, is_compose = is_compose_container(c->assignment);
 	/* `scratch_spec` exists only to own the list of labels and free it on return. */
 	sw_automsg Pb__ContainerSpec *scratch_spec = msg_new(&pb__container_spec__descriptor);
 	json_t *config = map_to_json(&container_config_map, spec->container,
@@ -101,9 +121,10 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 								    ?: c->assignment->task->id)
 						       .text
 					     : sw_id_format(c->assignment->task->id).text));
-	set_json_at_path(config, "AttachStdin", json_boolean(spec->container->stdin_open));
-	set_json_at_path(config, "AttachStdout", json_true());
-	set_json_at_path(config, "AttachStderr", json_true());
+	set_json_at_path(config, "AttachStdin",
+			 json_boolean(is_plain && spec->container->stdin_open));
+	set_json_at_path(config, "AttachStdout", json_boolean(is_plain || is_compose));
+	set_json_at_path(config, "AttachStderr", json_boolean(is_plain || is_compose));
 	set_json_at_path(config, "StdinOnce",
 			 json_boolean(spec->standalone != NULL && spec->standalone->stdin_once));
 	set_json_at_path(config, "ExposedPorts", json_object());
@@ -111,6 +132,8 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	inherit_image_config(config, spec->container, json_at_path(image, "Config"));
 	inherit_image_labels(json_at_path(config, "Labels"), c,
 			     json_at_path(image, "Config.Labels"));
+	if (is_compose)
+		write_config_of_project(config, c);
 	set_json_at_path(j, "Config", config);
 }
 
@@ -125,28 +148,42 @@ static void write_path_and_args(json_t *j)
 	set_json_at_path(j, "Args", args);
 }
 
-static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
+/* Compose writes "CAP_" before the name of each capability. */
+static void prefix_capabilities(json_t *names)
+{
+	for (size_t i = 0; i < json_array_size(names); i++) {
+		const char *name = json_string_value(json_array_get(names, i));
+
+		if (!sw_streq(name, "ALL") && sw_skip_prefix(name, "CAP_") == NULL)
+			json_array_set_new(names, i, json_sprintf("CAP_%s", name));
+	}
+}
+
+static void write_host_config(json_t *host_config, const Pb__Container *c)
 {
 	static const char *const policy_names[] = {"always", "on-failure", "no", NULL};
 	static const Pb__Resources unlimited = PB__RESOURCES__INIT;
-	const Pb__RestartPolicy *restart = spec->standalone != NULL ? spec->restart : NULL;
+	const Pb__TaskSpec *spec = c->revision->task;
+	/* In swarm mode, the policy and the networks belong to the service. */
+	const Pb__RestartPolicy *restart = is_swarm_mode_task(c) ? NULL : spec->restart;
+	bool names_network = spec->n_networks > 0 && !is_swarm_mode_task(c);
 
 	json_object_update_new(host_config,
 			       map_to_json(&container_limits_map, spec->limits ?: &unlimited,
 					   &(struct docker_json_context){0}));
-	/* A template of Docker's CLI fails on a key that is left out. */
-	json_object_update_missing_new(host_config, json_pack("{sisisisiss}", "CpuQuota", 0,
-							      "CpuPeriod", 0, "CpuShares", 0,
-							      "MemorySwap", 0, "CpusetCpus", ""));
 	set_json_text_at_path(host_config, "NetworkMode",
 			      *spec->network_mode != 0 ? spec->network_mode
-			      : spec->n_networks > 0   ? spec->networks[0]->name
+			      : names_network          ? spec->networks[0]->name
 						       : "bridge");
 	set_json_text_at_path(host_config, "RestartPolicy.Name",
 			      restart != NULL ? docker_enum_name(policy_names, restart->condition)
 					      : "no");
 	set_json_at_path(host_config, "RestartPolicy.MaximumRetryCount",
 			 json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
+	if (is_compose_container(c->assignment)) {
+		prefix_capabilities(json_object_get(host_config, "CapAdd"));
+		prefix_capabilities(json_object_get(host_config, "CapDrop"));
+	}
 	set_json_at_path(host_config, "AutoRemove",
 			 json_boolean(spec->standalone != NULL && spec->standalone->auto_remove));
 	set_json_text_at_path(host_config, "LogConfig.Type",
@@ -158,209 +195,6 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 			 spec->log != NULL
 				 ? cli_labels_to_json(spec->log->options, spec->log->n_options)
 				 : json_object());
-}
-
-static const Pb__Mount *find_mount(Pb__Mount *const *mounts, size_t n, const char *target)
-{
-	for (size_t i = 0; i < n; i++)
-		if (sw_path_equal(mounts[i]->target, target))
-			return mounts[i];
-	return NULL;
-}
-
-static json_t *mount_json(const Pb__Container *c, const Pb__Mount *m)
-{
-	static const char *const type_names[] = {"bind", "volume", "tmpfs", "image", NULL};
-	bool is_volume = m->type == PB__MOUNT_TYPE__MOUNT_VOLUME;
-	sw_autofree char *target = sw_path_clean(m->target);
-	sw_autofree char *data_dir = *c->volumes_dir != 0 && *m->source != 0
-					     ? sw_asprintf("%s/%s/_data", c->volumes_dir, m->source)
-					     : sw_strdup("");
-
-	return json_pack("{ssss*ssssss*sssbss}", "Type", docker_enum_name(type_names, m->type),
-			 "Name", is_volume ? m->source : NULL, "Source",
-			 is_volume        ? data_dir
-			 : *m->image != 0 ? m->image
-					  : m->source,
-			 "Destination", target, "Driver", is_volume ? "local" : NULL, "Mode",
-			 m->read_only ? "ro" : "rw", "RW", !m->read_only, "Propagation",
-			 *m->propagation == 0 && m->type == PB__MOUNT_TYPE__MOUNT_BIND
-				 ? "rprivate"
-				 : m->propagation);
-}
-
-/* The node's list of volumes has the real names, and includes the image's volumes. */
-static json_t *mounts_json(const Pb__Container *c)
-{
-	const Pb__ContainerSpec *spec = c->revision->task->container;
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < spec->n_mounts; i++) {
-		const Pb__Mount *m = spec->mounts[i],
-				*volume = find_mount(c->volumes, c->n_volumes, m->target);
-
-		json_array_append_new(list, mount_json(c, volume ?: m));
-	}
-	for (size_t i = 0; i < c->n_volumes; i++)
-		if (find_mount(spec->mounts, spec->n_mounts, c->volumes[i]->target) == NULL)
-			json_array_append_new(list, mount_json(c, c->volumes[i]));
-	return list;
-}
-
-/* Whether Compose would ask Docker for this mount in the form SOURCE:TARGET:MODE. */
-static bool has_short_form(const Pb__Mount *m)
-{
-	if (*m->subpath != 0 || *m->source == 0)
-		return false;
-	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME)
-		return !m->no_copy;
-	bool has_options = *m->propagation != 0 || *m->recursive != 0;
-
-	return m->type == PB__MOUNT_TYPE__MOUNT_BIND && m->create_host_path && !has_options;
-}
-
-/* Moves those mounts from HostConfig.Mounts to HostConfig.Binds. Docker refuses a target in both. */
-static void write_binds_of_project(json_t *j, const Pb__ContainerSpec *spec)
-{
-	json_t *requested = json_at_path(j, "HostConfig.Mounts");
-	sw_autojson json_t *binds = json_array();
-
-	for (size_t i = spec->n_mounts; i-- > 0;) {
-		const json_t *shown = json_array_get(json_object_get(j, "Mounts"), i);
-		bool is_volume = spec->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_VOLUME;
-
-		if (!has_short_form(spec->mounts[i]))
-			continue;
-		json_array_insert_new(
-			binds, 0,
-			json_sprintf("%s:%s:%s",
-				     json_text_at_path(shown, is_volume ? "Name" : "Source"),
-				     json_text_at_path(shown, "Destination"),
-				     json_text_at_path(shown, "Mode")));
-		json_array_remove(requested, i);
-	}
-	if (json_array_size(binds) > 0)
-		set_json_at_path(j, "HostConfig.Binds", take_ptr(&binds));
-}
-
-/* ---- networks ---- */
-
-/*
- * Adds a host address and port to the bindings of one container port. `key` has the form "80/tcp".
- * Port 0 is written as an empty string.
- */
-static void add_binding(json_t *ports, const char *key, const char *address, uint32_t port)
-{
-	if (!json_is_array(json_object_get(ports, key)))
-		json_object_set_new(ports, key, json_array());
-	json_array_append_new(
-		json_object_get(ports, key),
-		json_pack("{ssso}", "HostIp", address, "HostPort", json_sprintf("%.0u", port)));
-}
-
-/*
- * Lists only the ports that are published on the container's own node (host mode). Ports that are
- * published on every node belong to the service, not to the container, except under Compose's rules.
- */
-static void write_ports(json_t *j, const Pb__Container *c)
-{
-	json_t *exposed_ports = json_at_path(j, "Config.ExposedPorts"),
-	       *requested_ports = json_object(), *bound_ports = json_object(), *unused_value;
-	sw_autostrv char **expose = compose_container_exposed_ports(c->assignment);
-	const char *exposed_key;
-
-	for (char **port = expose; port != NULL && *port != NULL; port++)
-		json_object_set_new(exposed_ports, *port, json_object());
-	json_object_foreach (exposed_ports, exposed_key, unused_value) {
-		json_object_set_new(bound_ports, exposed_key, json_null());
-	}
-	for (size_t i = 0; i < c->revision->n_ports; i++) {
-		const Pb__PortConfig *p = c->revision->ports[i];
-		sw_autofree char *key = sw_asprintf(
-			"%u/%s", p->target, docker_enum_name(docker_protocol_names, p->protocol));
-		bool is_own = p->mode == PB__PUBLISH_MODE__PUBLISH_HOST;
-
-		if (!is_own && !is_compose_container(c->assignment))
-			continue;
-		json_object_set_new(exposed_ports, key, json_object());
-		add_binding(requested_ports, key, p->host_ip, p->published);
-		if (is_own || p->published != 0)
-			add_binding(bound_ports, key, *p->host_ip != 0 ? p->host_ip : "0.0.0.0",
-				    is_own ? task_host_port(c->assignment->task, p, i)
-					   : p->published);
-		else if (json_object_get(bound_ports, key) ==
-			 NULL) /* only the service has the number */
-			json_object_set_new(bound_ports, key, json_null());
-	}
-	if (c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
-		json_object_clear(bound_ports);
-	if (json_at_path(j, "HostConfig.PortBindings") == NULL)
-		set_json_at_path(j, "HostConfig.PortBindings", json_incref(requested_ports));
-	json_decref(requested_ports);
-	set_json_at_path(j, "NetworkSettings.Ports", bound_ports);
-}
-
-static json_t *empty_endpoint_json(const char *network_id)
-{
-	return json_pack("{sssssssissss}", "NetworkID", network_id, "EndpointID", "", "IPAddress",
-			 "", "IPPrefixLen", 0, "Gateway", "", "MacAddress", "");
-}
-
-static void write_address(json_t *j, uint32_t address, const Pb__Network *n)
-{
-	set_json_at_path(j, "IPAddress", address_to_json(address, 0));
-	set_json_at_path(j, "IPPrefixLen", json_integer(n->prefix_len));
-	set_json_at_path(j, "Gateway", address_to_json(n->gateway, 0));
-	set_json_at_path(j, "MacAddress",
-			 json_sprintf("02:42:%02x:%02x:%02x:%02x", address >> 24,
-				      address >> 16 & 255, address >> 8 & 255, address & 255));
-}
-
-static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__Task *t,
-			     const struct docker_json_context *json_context)
-{
-	const Pb__Network *n = cli_find_by_id(&json_context->networks, attachment->network_id);
-	json_t *j = empty_endpoint_json(sw_id_format(attachment->network_id).text),
-	       *aliases = json_array();
-
-	for (size_t i = 0; n != NULL && i < t->n_networks; i++)
-		if (t->networks[i]->network_id == n->id)
-			write_address(j, t->networks[i]->address, n);
-	if (*attachment->ipv4_address != 0)
-		set_json_text_at_path(j, "IPAMConfig.IPv4Address", attachment->ipv4_address);
-	if (attachment->n_driver_opts > 0)
-		set_json_at_path(
-			j, "DriverOpts",
-			cli_labels_to_json(attachment->driver_opts, attachment->n_driver_opts));
-	for (size_t i = 0; i < attachment->n_aliases; i++)
-		json_array_append_new(aliases, json_string(attachment->aliases[i]));
-	/*
-	 * docker-compose expects the container's short ID among the aliases. If that alias is
-	 * missing, docker-compose disconnects the container and reconnects it with the alias.
-	 */
-	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).text));
-	set_json_at_path(j, "Aliases", aliases);
-	return j;
-}
-
-static json_t *networks_json(const Pb__Container *c, const struct docker_json_context *json_context)
-{
-	const Pb__TaskSpec *spec = c->revision->task;
-	const char *mode = *spec->network_mode != 0 ? spec->network_mode : "bridge";
-	json_t *j = json_object();
-
-	if (spec->standalone != NULL && spec->n_anchors > 0) /* --network container:NAME */
-		return j;
-	for (size_t i = 0; i < spec->n_networks; i++)
-		json_object_set_new(
-			j, spec->networks[i]->name,
-			endpoint_json(spec->networks[i], c->assignment->task, json_context));
-	if (spec->standalone != NULL && *spec->network_mode == 0 ? spec_is_on_default_bridge(spec)
-								 : spec->n_networks == 0)
-		json_object_set_new(j, mode, empty_endpoint_json(mode));
-	if (c->bridge_address != 0 && json_context->bridge != NULL)
-		write_address(json_object_get(j, mode), c->bridge_address, json_context->bridge);
-	return j;
 }
 
 /* ---- the complete object ---- */
@@ -384,9 +218,23 @@ static json_t *health_log_json(const Pb__Container *c)
 
 static const char *state_error(const Pb__Container *c)
 {
+	/* An exit code is no error. If a failed check has ended the program, the message says so. */
+	bool has_only_exited = c->started_ms != 0 && c->status->exit_code > 0 &&
+			       c->status->health != PB__TASK_HEALTH__HEALTH_UNHEALTHY;
+
 	if (task_state_info(c->status->state)->failed)
-		return c->status->message;
+		return has_only_exited ? "" : c->status->message;
 	return *c->start_error != 0 ? c->start_error : status_unapplied_options(c->status) ?: "";
+}
+
+/* As in Docker, a container with a check is unhealthy from its exit to its next start. */
+static Pb__TaskHealth shown_health(const Pb__Container *c)
+{
+	bool is_checked = c->n_probes > 0 || c->status->health != PB__TASK_HEALTH__HEALTH_NONE;
+
+	if (is_checked && c->state == PB__CONTAINER_STATE__CONTAINER_EXITED)
+		return PB__TASK_HEALTH__HEALTH_UNHEALTHY;
+	return c->status->health;
 }
 
 static json_t *state_json(const Pb__Container *c, const struct docker_json_context *json_context)
@@ -403,10 +251,10 @@ static json_t *state_json(const Pb__Container *c, const struct docker_json_conte
 	set_json_text_at_path(j, "Error", state_error(c));
 	set_json_at_path(j, "StartedAt", time_to_json(c->started_ms));
 	set_json_at_path(j, "FinishedAt", time_to_json(c->finished_ms));
-	if (c->status->health != PB__TASK_HEALTH__HEALTH_NONE)
+	if (shown_health(c) != PB__TASK_HEALTH__HEALTH_NONE)
 		set_json_at_path(j, "Health",
 				 json_pack("{sssIso}", "Status",
-					   docker_enum_name(health_names, c->status->health),
+					   docker_enum_name(health_names, shown_health(c)),
 					   "FailingStreak", (json_int_t)c->failing_streak, "Log",
 					   health_log_json(c)));
 	else
@@ -414,26 +262,9 @@ static json_t *state_json(const Pb__Container *c, const struct docker_json_conte
 	return j;
 }
 
-/* Docker fills these in when it creates a container, and tools compare them with what they expect. */
-static void write_defaults(json_t *j, const Pb__ContainerSpec *spec)
-{
-	enum { DEFAULT_SHM_BYTES = 64 << 20 };
-
-	if (!is_set_at_path(j, "HostConfig.ShmSize"))
-		set_json_at_path(j, "HostConfig.ShmSize", json_integer(DEFAULT_SHM_BYTES));
-	if (!is_set_at_path(j, "HostConfig.IpcMode"))
-		set_json_text_at_path(j, "HostConfig.IpcMode", "private");
-	if (sw_streq(json_text_at_path(j, "HostConfig.NetworkMode"), "default"))
-		set_json_text_at_path(j, "HostConfig.NetworkMode", "bridge");
-	if (*spec->workdir == '/') {
-		sw_autofree char *clean = sw_path_clean(spec->workdir);
-
-		set_json_text_at_path(j, "Config.WorkingDir", clean);
-	}
-}
-
-json_t *docker_container_json(const Pb__Container *c, const json_t *image,
-			      const struct docker_json_context *json_context)
+/* Leaves out the defaults, which a list does not need. */
+static json_t *describe_container(const Pb__Container *c, const json_t *image,
+				  const struct docker_json_context *json_context)
 {
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_object();
@@ -449,24 +280,24 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 	set_json_text_at_path(j, "LogPath", ""); /* our log files are not in Docker's format */
 	write_config(j, c, image);
 	write_path_and_args(j);
-	write_host_config(json_at_path(j, "HostConfig"), c->revision->task);
+	write_host_config(json_at_path(j, "HostConfig"), c);
 	write_host_options(json_at_path(j, "HostConfig"), c->revision->task->container,
 			   c->assignment->task);
-	set_json_at_path(j, "Mounts", mounts_json(c));
 	if (c->revision->task->standalone != NULL)
 		written_restore(j, c->revision->task->standalone->written);
-	else if (is_compose_container(c->assignment))
-		write_binds_of_project(j, c->revision->task->container);
-	write_defaults(j, c->revision->task->container);
-	write_ports(j, c);
-	set_json_text_at_path(j, "NetworkSettings.IPAddress", "");
-	if (c->bridge_address != 0 && json_context->bridge != NULL)
-		write_address(json_at_path(j, "NetworkSettings"), c->bridge_address,
-			      json_context->bridge);
-	set_json_at_path(j, "NetworkSettings.Networks", networks_json(c, json_context));
-	if (c->revision->task->standalone != NULL)
-		written_restore_endpoints(json_at_path(j, "NetworkSettings.Networks"),
-					  c->revision->task->standalone->written);
+	if (sw_streq(json_text_at_path(j, "HostConfig.NetworkMode"), "default"))
+		set_json_text_at_path(j, "HostConfig.NetworkMode", "bridge");
+	write_container_mounts(j, c);
+	write_container_networks(j, c, json_context);
+	return j;
+}
+
+json_t *docker_container_json(const Pb__Container *c, const json_t *image,
+			      const struct docker_json_context *json_context)
+{
+	json_t *j = describe_container(c, image, json_context);
+
+	write_container_defaults(j, c);
 	return j;
 }
 
@@ -548,11 +379,15 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 		{"State", "State.Status"},
 		{"Mounts", "Mounts"},
 		{"HostConfig.NetworkMode", "HostConfig.NetworkMode"},
+		{"HostConfig.Annotations", "HostConfig.Annotations"},
 		{"NetworkSettings.Networks", "NetworkSettings.Networks"},
 	};
-	sw_autojson json_t *full_json = docker_container_json(c, image, json_context);
-	json_t *j = json_object();
+	sw_autojson json_t *full_json = describe_container(c, image, json_context);
+	json_t *j = json_object(), *endpoint;
+	const char *network;
 
+	json_object_foreach (json_at_path(full_json, "NetworkSettings.Networks"), network, endpoint)
+		json_object_update_new(endpoint, json_pack("{snsn}", "Aliases", "DNSNames"));
 	for (size_t i = 0; i < SW_COUNT(copied_fields); i++)
 		set_json_at_path(j, copied_fields[i][0],
 				 json_incref(json_at_path(full_json, copied_fields[i][1])));
@@ -562,26 +397,6 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 	set_json_at_path(j, "Ports",
 			 port_summaries_json(json_at_path(full_json, "NetworkSettings.Ports")));
 	set_json_at_path(j, "Status", status_text(c, now_ms));
-	set_json_text_at_path(j, "Health.Status",
-			      docker_enum_name(health_names, c->status->health));
+	set_json_text_at_path(j, "Health.Status", docker_enum_name(health_names, shown_health(c)));
 	return j;
-}
-
-void docker_network_add_container(json_t *network, const Pb__Container *c,
-				  const struct docker_json_context *json_context)
-{
-	sw_autojson json_t *endpoints = networks_json(c, json_context);
-	sw_autofree char *name = container_name(c);
-	const json_t *endpoint = json_object_get(endpoints, json_text_at_path(network, "Name"));
-	json_t *address;
-
-	if (endpoint == NULL || c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
-		return;
-	address = is_set_at_path(endpoint, "IPAddress")
-			  ? json_sprintf("%s/%lld", json_text_at_path(endpoint, "IPAddress"),
-					 json_integer_value(json_at_path(endpoint, "IPPrefixLen")))
-			  : json_string("");
-	set_json_at_path(json_at_path(network, "Containers"),
-			 container_id(c->assignment->task->id).text,
-			 json_pack("{ssso}", "Name", name, "IPv4Address", address));
 }

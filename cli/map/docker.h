@@ -29,7 +29,8 @@ struct docker_json_context {
 	struct object_list networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
 	const Pb__Network *bridge; /* the subnet of this node's default bridge; may be NULL */
-	bool include_extensions;   /* also write our own fields, which Docker lacks */
+	bool has_id_alias;       /* before API 1.45, a container's short ID is one of its aliases */
+	bool include_extensions; /* also write our own fields, which Docker lacks */
 	/*
 	 * If true, fields that have no value are written too, so that a --format template can
 	 * distinguish an unset field from a misspelled one.

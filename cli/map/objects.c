@@ -100,6 +100,8 @@ static void write_network(json_t *j, const void *message,
 		set_json_text_at_path(json_array_get(json_at_path(j, "IPAM.Config"), 0), "IPRange",
 				      n->spec->ipam[0]->ip_range);
 	set_json_at_path(j, "Containers", json_object());
+	set_json_at_path(j, "ConfigOnly", json_false());
+	set_json_text_at_path(j, "ConfigFrom.Network", "");
 	/* `include_unset` is true for --format templates, which may use .ID as well as .Id. */
 	if (json_context->include_unset)
 		set_json_text_at_path(j, "ID", sw_id_format(n->id).text);

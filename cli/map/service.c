@@ -392,6 +392,26 @@ static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,
 	return list;
 }
 
+/* In a task, a network has swarm mode's own form, which differs from that of /networks. */
+static json_t *attached_network_json(const Pb__Network *n)
+{
+	const char *driver = *n->spec->driver != 0 ? n->spec->driver : "overlay";
+	json_t *j = json_pack("{sss{sI}soso}", "ID", sw_id_format(n->id).text, "Version", "Index",
+			      (json_int_t)n->version, "CreatedAt", time_to_json(n->created_ms),
+			      "UpdatedAt", time_to_json(n->updated_ms));
+
+	set_json_text_at_path(j, "Spec.Name", n->spec->name);
+	set_json_at_path(j, "Spec.Labels", cli_labels_to_json(n->spec->labels, n->spec->n_labels));
+	set_json_text_at_path(j, "Spec.DriverConfiguration.Name", driver);
+	set_json_text_at_path(j, "Spec.Scope", "swarm");
+	set_json_text_at_path(j, "DriverState.Name", driver);
+	set_json_text_at_path(j, "IPAMOptions.Driver.Name", "default");
+	set_json_at_path(j, "IPAMOptions.Configs",
+			 json_pack("[{soso}]", "Subnet", address_to_json(n->subnet, n->prefix_len),
+				   "Gateway", address_to_json(n->gateway, 0)));
+	return j;
+}
+
 static json_t *attachments_json(const Pb__Task *t, const struct docker_json_context *json_context)
 {
 	json_t *list = json_array();
@@ -402,10 +422,7 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_json_cont
 		if (n != NULL)
 			json_array_append_new(
 				list,
-				json_pack("{s{sss{ssso}}s[o]}", "Network", "ID",
-					  sw_id_format(n->id).text, "Spec", "Name", n->spec->name,
-					  "Labels",
-					  cli_labels_to_json(n->spec->labels, n->spec->n_labels),
+				json_pack("{sos[o]}", "Network", attached_network_json(n),
 					  "Addresses",
 					  address_to_json(t->networks[i]->address, n->prefix_len)));
 	}
@@ -429,6 +446,7 @@ static void write_task(json_t *j, const void *message,
 	set_json_at_path(j, "Status.PortStatus.Ports", host_ports_json(t, revision, json_context));
 	set_json_text_at_path(j, "DesiredState", task_state_info(t->desired)->name);
 	set_json_at_path(j, "NetworksAttachments", attachments_json(t, json_context));
+	set_json_at_path(j, "Volumes", json_null()); /* those of CSI drivers */
 }
 
 static const struct map_row task_rows[] = {

@@ -11,7 +11,7 @@
 #include "base/str.h"
 #include "cli/compose/spec.h"
 #include "cli/map/container_options.h"
-#include "cli/map/map.h"
+#include "cli/map/container_parts.h"
 #include "cli/map/written.h"
 #include "proto/container_options.h"
 #include "proto/msg.h"
@@ -159,8 +159,15 @@ static char **unread_paths(const json_t *json)
 {
 	static const struct map *const maps[] = {&container_config_map, &task_map, &standalone_map,
 						 &restart_map, NULL};
+	sw_autojson json_t *request = json_deep_copy(json), *usual = protected_paths_json();
+	json_t *host_config = json_at_path(request, "HostConfig"), *paths;
+	const char *key;
 
-	return map_unread_paths(json, maps, other_known_paths);
+	/* A client that copies a container sends back what `inspect` has told it. */
+	json_object_foreach (usual, key, paths)
+		if (json_equal(json_object_get(host_config, key), paths))
+			json_object_del(host_config, key);
+	return map_unread_paths(request, maps, other_known_paths);
 }
 
 static int check_fields(const json_t *json, struct sw_error *err)
@@ -256,6 +263,11 @@ static int read_restart_policy(const json_t *json, Pb__RestartPolicy **ret, stru
 			       "invalid restart policy: unknown policy '%.40s'; use one of 'no', "
 			       "'always', 'on-failure', or 'unless-stopped'",
 			       name);
+	if (*name != 0 && !sw_streq(name, "on-failure") &&
+	    is_set_at_path(json, "HostConfig.RestartPolicy.MaximumRetryCount"))
+		return sw_fail(err, SW_EINVAL,
+			       "invalid restart policy: maximum retry count can only be used with "
+			       "'on-failure'");
 	return map_from_json(&restart_map, json, p, err);
 }
 

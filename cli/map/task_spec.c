@@ -155,6 +155,8 @@ static void write_container(json_t *j, const void *message,
 				json_at_path(j, "Hosts"), i,
 				json_sprintf("%s %.*s", colon + 1, (int)(colon - host), host));
 	}
+	if (*c->isolation == 0)
+		set_json_text_at_path(j, "Isolation", "default");
 	write_null_or_omit(j, "Privileges", json_context);
 	for (size_t i = 0; i < c->n_security_opt; i++)
 		write_privilege(j, c->security_opt[i]);

@@ -13,6 +13,7 @@ static const char *const kept_paths[] = {
 	"Volumes",
 	"ExposedPorts",
 	"NetworkDisabled",
+	"MacAddress",
 	"HostConfig.Binds",
 	"HostConfig.Tmpfs",
 	"HostConfig.PortBindings",
@@ -21,6 +22,7 @@ static const char *const kept_paths[] = {
 	"HostConfig.RestartPolicy.Name",
 	"HostConfig.VolumesFrom",
 	"HostConfig.DeviceRequests",
+	"HostConfig.DeviceCgroupRules",
 	"HostConfig.Runtime",
 	"HostConfig.Isolation",
 	"HostConfig.ContainerIDFile",
@@ -53,6 +55,7 @@ static void keep_endpoints(json_t *written, const json_t *request)
 		sw_autojson json_t *settings = json_object();
 
 		keep(settings, endpoint, "DriverOpts");
+		keep(settings, endpoint, "MacAddress");
 		keep(settings, endpoint, "IPAMConfig.LinkLocalIPs");
 		if (json_object_size(settings) > 0)
 			json_object_set(kept, sw_streq(network, "default") ? "bridge" : network,

@@ -13,6 +13,7 @@
 #include "base/str.h"
 #include "base/utf8.h"
 #include "proto/container_options.h"
+#include "proto/protected_paths.h"
 #include "proto/seccomp_profile.h"
 #include "runtime/container/devices.h"
 #include "runtime/container/limits.h"
@@ -30,17 +31,6 @@ enum {
 	DEFAULT_NOFILE_HARD = 524288,
 	PATH_DEPTH_MAX = 2048,
 	ANNOTATION_BYTES_MAX = 4 << 20, /* more than any task's spec can need */
-};
-
-static const char *const masked_paths[] = {
-	"/proc/asound",      "/proc/acpi",          "/proc/kcore",
-	"/proc/keys",        "/proc/latency_stats", "/proc/timer_list",
-	"/proc/timer_stats", "/proc/sched_debug",   "/proc/scsi",
-	"/proc/interrupts",  "/sys/firmware",       "/sys/devices/virtual/powercap",
-};
-
-static const char *const read_only_paths[] = {
-	"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger",
 };
 
 /*
@@ -550,7 +540,6 @@ static int add_seccomp(const struct config_draft *d, const json_t *caps, json_t 
 static int build_linux(const struct config_draft *d, const json_t *caps, json_t **ret,
 		       struct sw_error *err)
 {
-	bool privileged = d->spec->privileged;
 	json_t *resources = rt_limits_to_oci(d->input->task->limits, d->input->has_swap);
 	json_t *devices = json_array(), *rules = json_array();
 	json_t *sysctls = json_object(), *linux_config;
@@ -579,7 +568,7 @@ static int build_linux(const struct config_draft *d, const json_t *caps, json_t 
 	if (root_propagation(d) != NULL)
 		json_object_set_new(linux_config, "rootfsPropagation",
 				    json_string(root_propagation(d)));
-	if (!privileged && !has_security_opt(d, "systempaths=unconfined")) {
+	if (container_has_protected_paths(d->spec)) {
 		json_object_set_new(linux_config, "maskedPaths",
 				    sw_json_strings(masked_paths, SW_COUNT(masked_paths)));
 		json_object_set_new(linux_config, "readonlyPaths",

@@ -115,12 +115,12 @@ static void a_container_has_the_same_restrictions_as_in_docker(void **state)
 	(void)state;
 	fixture_init(&f);
 	config = make_config(&f);
-	expect_json(
-		config, "linux.maskedPaths",
-		"[\"/proc/asound\", \"/proc/acpi\", \"/proc/kcore\", \"/proc/keys\","
-		" \"/proc/latency_stats\", \"/proc/timer_list\", \"/proc/timer_stats\","
-		" \"/proc/sched_debug\", \"/proc/scsi\", \"/proc/interrupts\", \"/sys/firmware\","
-		" \"/sys/devices/virtual/powercap\"]");
+	expect_json(config, "linux.maskedPaths",
+		    "[\"/proc/asound\", \"/proc/acpi\", \"/proc/interrupts\", \"/proc/kcore\", "
+		    "\"/proc/keys\","
+		    " \"/proc/latency_stats\", \"/proc/timer_list\", \"/proc/timer_stats\","
+		    " \"/proc/sched_debug\", \"/proc/scsi\", \"/sys/firmware\","
+		    " \"/sys/devices/virtual/powercap\"]");
 	expect_json(config, "linux.readonlyPaths",
 		    "[\"/proc/bus\", \"/proc/fs\", \"/proc/irq\", \"/proc/sys\", "
 		    "\"/proc/sysrq-trigger\"]");
