@@ -217,6 +217,7 @@ void containers_inspect(struct request *r)
 
 	if (!find_container(r, &found))
 		return;
+	r->json_context.has_id_alias = r->api_minor < 45;
 	sw_autofree char *key = image_key(found.info, !found.is_local);
 	sw_autojson json_t *source = image_source(found.info, !found.is_local);
 	sw_autojson json_t *image = await_container_image(r, key, source), *size = NULL;
@@ -288,8 +289,11 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 		   *ancestor;
 	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	const Pb__TaskSpec *spec = c->revision->task;
-	bool matches_network = filters_match(r->filters, "network", FILTER_EQUAL,
-					     json_text_at_path(summary, "HostConfig.NetworkMode"));
+	const char *mode = json_text_at_path(summary, "HostConfig.NetworkMode");
+	bool is_on_mode =
+		json_object_get(json_at_path(summary, "NetworkSettings.Networks"), mode) != NULL;
+	bool matches_network =
+		filters_match(r->filters, "network", FILTER_EQUAL, is_on_mode ? mode : "");
 	bool matches_volume = filters_value(r->filters, "volume", 0) == NULL;
 	bool matches_image = filters_match(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 
@@ -310,7 +314,9 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	       passes_field_filters(r, summary) &&
 	       matches_port_filter(r, "publish", "PublicPort", summary) &&
 	       matches_port_filter(r, "expose", "PrivatePort", summary) &&
-	       filters_match_bool(r->filters, "is-task", spec->standalone == NULL) &&
+	       filters_match_bool(r->filters, "is-task",
+				  spec->standalone == NULL &&
+					  !is_compose_container(c->assignment)) &&
 	       filters_match(r->filters, "exited", FILTER_EQUAL,
 			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? exit_code : "") &&
 	       (filters_match(r->filters, "name", FILTER_PATTERN, name) ||

@@ -224,6 +224,12 @@ static int check_new_container(const Pb__ContainerSpec *c, struct sw_error *err)
 		if (*c->mounts[i]->target == '/' && sw_path_equal(c->mounts[i]->target, "/"))
 			return sw_fail(err, SW_EINVAL,
 				       "invalid specification: destination can't be '/'");
+	for (size_t i = 0; i < c->n_mounts; i++)
+		if (c->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_VOLUME &&
+		    *c->mounts[i]->subpath == '/')
+			return sw_fail(err, SW_EINVAL,
+				       "invalid mount config for type \"volume\": subpath must be "
+				       "a relative path within the volume");
 	if (*c->workdir != 0 && *c->workdir != '/')
 		return sw_fail(err, SW_EINVAL,
 			       "the working directory '%.100s' is invalid, it needs to be an "

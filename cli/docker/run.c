@@ -161,7 +161,11 @@ void containers_pause(struct request *r)
 
 void containers_unpause(struct request *r)
 {
-	ask_agent(r, find_local_container(r), PB__CONTAINER_ACTION__ACTION_UNPAUSE);
+	const Pb__Container *c = find_local_container(r);
+
+	if (c != NULL && !c->paused) /* Docker's status for this is 500 */
+		sw_fail(&r->err, SW_EIO, "Container %.200s is not paused", r->name_from_url);
+	ask_agent(r, c, PB__CONTAINER_ACTION__ACTION_UNPAUSE);
 }
 
 void containers_resize(struct request *r)
