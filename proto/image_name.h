@@ -3,6 +3,9 @@
 
 #include <stdbool.h>
 
+/** For ImageLoadRequest.import_as: the imported image gets no name. */
+#define IMAGE_NO_NAME "<none>"
+
 /**
  * Returns the host of the image's registry. This is the part of the name before the first slash. If
  * that part does not look like a host, the result is "docker.io". Registry credentials are keyed by

@@ -85,6 +85,19 @@ static int configure_image(const struct reading *r, const char *now, struct bld_
 	return 0;
 }
 
+/* In the image's history, Docker names a commit after the container's command. */
+static char *container_command(const Pb__ContainerCommitRequest *request)
+{
+	sw_autojson json_t *settings = json_loads(request->config, 0, NULL);
+	const json_t *words = json_object_get(settings, "Cmd");
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(SIZE_MAX);
+
+	for (size_t i = 0; i < json_array_size(words); i++)
+		sw_buf_addf(&text, "%s%s", i > 0 ? " " : "",
+			    json_string_value(json_array_get(words, i)) ?: "");
+	return sw_strdup(sw_buf_str(&text));
+}
+
 static void commit(struct sw_job *job)
 {
 	struct reading *r = container_of(job, struct reading, job);
@@ -103,7 +116,9 @@ static void commit(struct sw_job *job)
 		return;
 	json_t *history = json_object_get(image.oci_config, "history");
 
-	bld_image_record_step(&image, "docker commit", now, layer.diff_id);
+	sw_autofree char *command = container_command(request);
+
+	bld_image_record_step(&image, command, now, layer.diff_id);
 	json_object_set_new(json_array_get(history, json_array_size(history) - 1), "comment",
 			    msg_json_string(request->comment));
 	sw_autofree char *config = bld_image_to_json(&image);

@@ -276,7 +276,8 @@ static void load_in_thread(struct sw_job *j)
 	lseek(f->archive_fd, 0, SEEK_SET);
 	if (f->import_as == NULL) {
 		(void)!img_load(f->env->store, f->archive_fd, &f->image_ids, &names, &f->err);
-	} else if (img_import(f->env->store, f->archive_fd, f->import_as,
+	} else if (img_import(f->env->store, f->archive_fd,
+			      sw_streq(f->import_as, IMAGE_NO_NAME) ? NULL : f->import_as,
 			      *platform.arch != 0 ? &platform : NULL, &id, &f->err) == 0) {
 		f->image_ids = sw_strv_add(NULL, id);
 		free(id);

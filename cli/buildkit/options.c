@@ -70,11 +70,16 @@ static int apply_request(const struct solve *s, Pb__BuildStart *start, char ***w
 		s->gateway_request != NULL ? s->gateway_request->frontend : r->frontend;
 	int rc = 0;
 
-	if (!sw_streq(frontend, "dockerfile.v0"))
+	/* buildx sends a graph of its own to look for a policy in a remote context. */
+	if (*frontend == 0)
 		return sw_fail(err, SW_EUNSUPP,
-			       "%s%.60s is not supported: only a Dockerfile in a local directory "
-			       "can be built",
-			       *frontend != 0 ? "the frontend " : "a build graph (LLB)", frontend);
+			       "a build graph (LLB) is not supported: if the context is a URL, add "
+			       "\"--policy disabled=true\"");
+	if (!sw_streq(frontend, "dockerfile.v0"))
+		return sw_fail(
+			err, SW_EUNSUPP,
+			"the frontend %.60s is not supported: only a Dockerfile can be built",
+			frontend);
 	for (size_t i = 0; r->cache != NULL && i < r->cache->n_exports; i++) {
 		if (!sw_streq(r->cache->exports[i]->type, "inline"))
 			return sw_fail(err, SW_EUNSUPP,

@@ -162,7 +162,37 @@ void archive_list_changes(struct request *r)
 	reply_json(r, 200, list);
 }
 
-/* The image gets the container's settings, except those that the request's body has. */
+static bool has_variable(const json_t *env, const char *entry)
+{
+	size_t name_len = strcspn(entry, "=");
+
+	for (size_t i = 0; i < json_array_size(env); i++) {
+		const char *other = json_string_value(json_array_get(env, i)) ?: "";
+
+		if (strcspn(other, "=") == name_len && strncmp(other, entry, name_len) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* The request adds to the container's variables, labels, volumes and ports, and replaces the rest. */
+static json_t *merge_setting(const json_t *request, const json_t *config, const char *key)
+{
+	json_t *own = json_at_path(config, key);
+
+	if (!is_set_at_path(request, key))
+		return json_incref(own) ?: json_null();
+	const json_t *wanted = json_at_path(request, key);
+	json_t *merged = json_deep_copy(wanted);
+
+	json_object_update_missing(merged, own);
+	for (size_t i = 0; sw_streq(key, "Env") && i < json_array_size(own); i++)
+		if (!has_variable(wanted, json_string_value(json_array_get(own, i)) ?: ""))
+			json_array_append(merged, json_array_get(own, i));
+	return merged;
+}
+
+/* Returns the image's settings as JSON. */
 static char *commit_settings(const struct request *r, const Pb__Container *c, const json_t *image)
 {
 	static const char *const keys[] = {"User",       "Env",        "Cmd",     "Entrypoint",
@@ -178,10 +208,7 @@ static char *commit_settings(const struct request *r, const Pb__Container *c, co
 		if (sw_skip_prefix(label, "com.docker.swarm.") != NULL)
 			json_object_del(json_at_path(config, "Labels"), label);
 	for (size_t i = 0; i < SW_COUNT(keys); i++)
-		json_object_set(
-			settings, keys[i],
-			json_at_path(is_set_at_path(r->body, keys[i]) ? r->body : config, keys[i])
-				?: json_null());
+		json_object_set_new(settings, keys[i], merge_setting(r->body, config, keys[i]));
 	return json_dumps(settings, JSON_COMPACT);
 }
 

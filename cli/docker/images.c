@@ -134,14 +134,29 @@ void images_list(struct request *r)
 
 void images_inspect(struct request *r)
 {
-	reply_json(r, 200, find_image(r, r->name_from_url));
+	json_t *image = find_image(r, r->name_from_url);
+
+	if (image == NULL)
+		return;
+	/* Docker always has these, and a template of its CLI fails on a key that is left out. */
+	json_object_update_missing_new(
+		image, json_pack("{sssssssss{sssn}s{ss}}", "Author", "", "Comment", "", "Parent",
+				 "", "DockerVersion", "", "GraphDriver", "Name", "overlay2", "Data",
+				 "Metadata", "LastTagTime", json_text_at_path(image, "Added")));
+	json_object_update_missing_new(
+		json_object_get(image, "Config"),
+		json_pack("{sssssssbsbsbsbsbsbsn}", "Hostname", "", "Domainname", "", "Image", "",
+			  "AttachStdin", false, "AttachStdout", false, "AttachStderr", false, "Tty",
+			  false, "OpenStdin", false, "StdinOnce", false, "OnBuild"));
+	reply_json(r, 200, image);
 }
 
 void images_history(struct request *r)
 {
 	const Pb__ImageInspectReply *reply =
 		await_image_rpc(r, METHOD_ImageHistory, r->name_from_url, /* is_forced */ false);
-	json_t *list = reply != NULL ? json_loads(reply->json, 0, NULL) : NULL;
+	sw_autojson json_t *image = find_image(r, r->name_from_url);
+	json_t *list = image != NULL ? json_loads(reply->json, 0, NULL) : NULL;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		json_t *step = json_array_get(list, i);
@@ -151,7 +166,10 @@ void images_history(struct request *r)
 		set_json_at_path(step, "Created", json_integer(created_ms / 1000));
 		set_json_text_at_path(step, "Id",
 				      i == 0 ? json_text_at_path(step, "ID") : "<missing>");
-		set_json_at_path(step, "Tags", json_null());
+		json_object_set(step, "Tags",
+				i == 0 && is_set_at_path(image, "RepoTags")
+					? json_at_path(image, "RepoTags")
+					: json_null());
 		json_object_del(step, "ID");
 	}
 	reply_json(r, 200, list);
@@ -318,14 +336,13 @@ void images_load(struct request *r)
 	const char *source = request_param(r, "fromSrc");
 	Pb__ImageLoadRequest req = PB__IMAGE_LOAD_REQUEST__INIT;
 
-	if (*source != 0 &&
-	    (!sw_streq(source, "-") || *name == 0 || *request_param(r, "changes") != 0)) {
+	if (*source != 0 && (!sw_streq(source, "-") || *request_param(r, "changes") != 0)) {
 		sw_fail(&r->err, SW_EUNSUPP,
-			"the only supported form is \"docker import FILE NAME\"; "
+			"the only supported form is \"docker import FILE [NAME]\"; "
 			"for a URL or --change, use ADD in a Dockerfile");
 		return;
 	}
-	req.import_as = name;
+	req.import_as = *source != 0 && *request_param(r, "repo") == 0 ? IMAGE_NO_NAME : name;
 	req.platform = *source != 0 ? request_param(r, "platform") : "";
 	stream_open(r, &callbacks, METHOD_ImageLoad, &req);
 	http_stream_body(r->http);

@@ -106,6 +106,8 @@ char *img_image_json(const struct img_image *image)
 		json_array_append_new(digests, json_string(image->digest));
 	json_object_set_new(object, "RepoDigests", digests);
 	json_object_set_new(object, "Created", string_json_or_empty(image->config.created));
+	json_object_set_new(object, "Author", string_json_or_empty(image->config.author));
+	json_object_set_new(object, "Comment", string_json_or_empty(image->config.comment));
 	json_object_set_new(object, "Added",
 			    json_string(sw_time_rfc3339(image->added_ms, time_buf)));
 	json_object_set_new(object, "Config", config_json(&image->config));

@@ -168,6 +168,8 @@ void img_config_fini(struct img_config *config)
 {
 	img_platform_fini(&config->platform);
 	free(config->created);
+	free(config->author);
+	free(config->comment);
 	sw_strv_free(config->diff_ids);
 	sw_strv_free(config->env);
 	sw_strv_free(config->entrypoint);
@@ -537,6 +539,11 @@ int img_config_parse(const void *text, size_t len, struct img_config *ret, struc
 		rc = parse_platform(&c, doc, &config.platform);
 	if (rc == 0)
 		rc = get_str(&c, doc, "created", &config.created);
+	if (rc == 0) { /* these are only shown, so no value makes the image unusable */
+		config.author = sw_strdup(json_string_value(json_object_get(doc, "author")) ?: "");
+		config.comment =
+			sw_strdup(json_string_value(json_object_get(doc, "comment")) ?: "");
+	}
 	if (rc == 0 && json_object_get(doc, "history") != NULL &&
 	    !json_is_null(json_object_get(doc, "history")) &&
 	    !json_is_array(json_object_get(doc, "history")))

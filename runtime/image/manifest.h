@@ -56,8 +56,9 @@ struct img_manifest {
 /** An image's configuration. String lists are NULL-terminated and may be NULL. */
 struct img_config {
 	struct img_platform platform;
-	char *created;   /* an RFC 3339 timestamp, or NULL */
-	char **diff_ids; /* "sha256:…", bottom layer first */
+	char *created;          /* an RFC 3339 timestamp, or NULL */
+	char *author, *comment; /* empty if not given */
+	char **diff_ids;        /* "sha256:…", bottom layer first */
 	char **env;
 	char **entrypoint;
 	char **cmd;

@@ -54,6 +54,8 @@ printf 'FROM busybox\nVOLUME /data\nCOPY source /source\nCMD ["sleep", "100000"]
 check "the inline cache is ignored with a warning" \
 	output_matches 'inline cache.*no effect' docker_cli build --progress plain --build-arg BUILDKIT_INLINE_CACHE=1 .
 check "an output that is not supported is refused by name" fails_with 'local' docker_cli build -o ../files .
+check "a URL as the context names the option that it needs" \
+	output_matches 'policy disabled=true' not docker_cli build http://192.168.77.250:5000/app.git
 
 echo "== docker compose"
 write_compose_file() { printf 'services:\n  db: {build: ., init: true, environment: [V=%s]}\n' "$1" >compose.yml; }
