@@ -14,6 +14,7 @@ INDENT = "    "
 STEPS_HEADING = "--- steps\n"
 PARALLEL_CASES = 4
 LIVES = "lives"  # stands for the case in differences.txt, where a kind of difference in generated lives is excused
+OURS, REPLIES = "ours", "replies"  # likewise for whole replies: a field that is ours, and any other kind
 
 
 def parse_answers(text):
@@ -61,7 +62,7 @@ def load_differences(cases):
             name, step = line.split(": ", 1)
             if not paragraph.startswith("#"):
                 sys.exit(f"differences.txt gives no reason for {line}")
-            if name == LIVES:
+            if name in (LIVES, OURS, REPLIES):
                 continue
             if name not in cases or [s for s, _ in cases[name].steps].count(step) != 1:
                 sys.exit(f"differences.txt: expected exactly one such step: {line}")
@@ -69,9 +70,9 @@ def load_differences(cases):
     return differences
 
 
-def load_excused_kinds() -> set[str]:
+def load_excused_kinds(name: str = LIVES) -> set[str]:
     entries = parse_answers((HERE / "differences.txt").read_text("utf-8"))
-    return {line.removeprefix(LIVES + ": ") for line, _ in entries if line.startswith(LIVES + ": ")}
+    return {line.removeprefix(name + ": ") for line, _ in entries if line.startswith(name + ": ")}
 
 
 def wait_until_ready(project):

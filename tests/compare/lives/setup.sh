@@ -55,7 +55,7 @@ write_swarm_reboot() { # NODE...
 	SH
 }
 
-start_engine_for_lives() { # OPTION...
+start_engine() { # OPTION...
 	export PUSH=$work_dir/push REBOOT=$work_dir/reboot
 	if $is_recording; then
 		start_lab 1 1 --empty
@@ -73,5 +73,4 @@ start_engine_for_lives() { # OPTION...
 		export COMPOSE="$lab_script exec n1 $work_dir/docker-compose" SWARM_RUN_DIR=$run_dir/n1/run
 		write_swarm_reboot n1
 	fi
-	check "the images are pushed" push_witness_images
 }
