@@ -302,7 +302,7 @@ void recorder_forget_cluster(struct recorder *r)
 	alarms_fini(&r->alarms);
 	ledger_fini(&r->ledger);
 	keeper_forget(r->keeper);
-	msg_cleanup(&r->last_reading);
+	msg_free((ProtobufCMessage *)take_ptr(&r->last_reading));
 	r->sampled_at_ms = 0;
 	r->marks_since_ms = 0;
 }
