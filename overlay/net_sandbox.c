@@ -16,6 +16,7 @@
 #include "proto/container.h"
 #include "proto/msg.h"
 #include "proto/node_limits.h"
+#include "proto/ports.h"
 
 #include <stdio.h>
 
@@ -179,14 +180,14 @@ static int check_port_conflicts(struct host_networking *net, const struct net_sa
 		for (size_t i = 0; i < sandbox->n_ports; i++)
 			for (size_t k = 0; k < spec->n_ports; k++)
 				if (ports_conflict(&sandbox->ports[i], &spec->ports[k]))
-					return sw_fail(err, SW_EEXIST,
-						       "host port %u is already published by task "
-						       "%s on this node%s",
-						       spec->ports[k].published,
-						       sw_id_format(sandbox->task_id).text,
-						       spec->is_standalone
-							       ? ": port is already allocated"
-							       : "");
+					return sw_fail(
+						err, SW_EEXIST,
+						BUSY_PORT_PREFIX "%u is already published by task "
+								 "%s on this node%s",
+						spec->ports[k].published,
+						sw_id_format(sandbox->task_id).text,
+						spec->is_standalone ? ": port is already allocated"
+								    : "");
 	return 0;
 }
 

@@ -81,6 +81,17 @@ char *compose_container_name(const Pb__TaskAssignment *a)
 	return sw_asprintf("%s%s%s%s%u", project, dash, key, dash, a->task->slot);
 }
 
+char *compose_task_name_stem(const Pb__TaskAssignment *a)
+{
+	sw_autofree char *key = service_key(a);
+
+	if (is_one_off(a))
+		return sw_asprintf("%s_%s", service_label(a, STACK_LABEL), key);
+	if (a->task->slot == 0)
+		return sw_asprintf("%s.", a->service_name);
+	return sw_asprintf("%s.%u.", a->service_name, a->task->slot);
+}
+
 void assignment_add_checkout(Pb__TaskAssignment *a, const Pb__Project *project)
 {
 	const Pb__ProjectIdentity *identity = project != NULL ? project->identity : NULL;

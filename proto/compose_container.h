@@ -49,6 +49,11 @@ bool is_compose_container(const Pb__TaskAssignment *a);
  */
 char *compose_container_name(const Pb__TaskAssignment *a);
 /**
+ * Returns the task's name without the parts that were drawn at random: "shop_web.1.", or "shop_web"
+ * for a one-off. The caller frees the result.
+ */
+char *compose_task_name_stem(const Pb__TaskAssignment *a);
+/**
  * Tells the task's node where its project was deployed from. That is in no spec, so a deploy from
  * another checkout changes nothing. `project` may be NULL.
  */

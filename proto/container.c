@@ -3,12 +3,14 @@
 #include "base/digest.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/ordered_map.h"
 #include "base/path.h"
 #include "base/portable.h"
 #include "base/str.h"
 #include "proto/compose_container.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
+#include "proto/task_state.h"
 
 enum { SHORT_ID_DIGITS = 12, TASK_ID_DIGITS = 16 };
 
@@ -68,6 +70,71 @@ int container_compare_newest_first(const void *a, const void *b)
 	return (x->id > y->id) - (x->id < y->id);
 }
 
+/* The next run may be prepared while the last one goes on, and may be dropped before it starts. */
+enum run_rank { RUN_DROPPED, RUN_ENDED, RUN_PREPARED, RUN_BEGUN };
+
+static enum run_rank rank_run(const Pb__Task *t, Pb__TaskState state, bool has_run)
+{
+	if (!task_state_info(state)->live)
+		return state == PB__TASK_STATE__TASK_SHUTDOWN && !has_run ? RUN_DROPPED : RUN_ENDED;
+	if (state >= PB__TASK_STATE__TASK_STARTING)
+		return RUN_BEGUN;
+	return t->desired <= PB__TASK_STATE__TASK_RUNNING ? RUN_PREPARED : RUN_DROPPED;
+}
+
+bool container_run_stands_before(const Pb__Container *a, const Pb__Container *b)
+{
+	const Pb__Task *x = a->assignment->task, *y = b->assignment->task;
+	enum run_rank ours = rank_run(x, a->status->state, a->started_ms != 0);
+	enum run_rank theirs = rank_run(y, b->status->state, b->started_ms != 0);
+
+	return ours != theirs ? ours > theirs : x->created_ms > y->created_ms;
+}
+
+bool container_task_stands_before(const Pb__Task *a, const Pb__Task *b)
+{
+	enum run_rank ours = rank_run(a, a->state, a->running_ms != 0);
+	enum run_rank theirs = rank_run(b, b->state, b->running_ms != 0);
+
+	return ours != theirs ? ours > theirs : a->created_ms > b->created_ms;
+}
+
+static struct ordered_map_key container_key(const Pb__Container *c)
+{
+	return ordered_map_id_key(container_first_task_id(c->assignment->task));
+}
+
+void container_drop_other_runs(const Pb__Container **list)
+{
+	sw_auto(ordered_map) struct ordered_map present = {0};
+	size_t n_kept = 0;
+
+	for (const Pb__Container **c = list; *c != NULL; c++) {
+		const Pb__Container *other = ordered_map_get(&present, container_key(*c));
+
+		if (other == NULL || container_run_stands_before(*c, other))
+			ordered_map_set(&present, container_key(*c), (void *)*c);
+	}
+	for (const Pb__Container **c = list; *c != NULL; c++)
+		if (ordered_map_get(&present, container_key(*c)) == *c)
+			list[n_kept++] = *c;
+	list[n_kept] = NULL;
+}
+
+const Pb__Task *container_find_run(ProtobufCMessage *const *tasks, size_t n, uint64_t first_task_id)
+{
+	const Pb__Task *found = NULL;
+
+	for (size_t i = 0; i < n; i++) {
+		const Pb__Task *t = (const Pb__Task *)tasks[i];
+
+		if (container_first_task_id(t) == first_task_id &&
+		    (found == NULL || container_task_stands_before(t, found)))
+			found = t;
+	}
+	return found;
+}
+
 char *container_task_name(const Pb__TaskAssignment *a)
 {
 	return expand_task_name(&(struct placeholder_values){.service_name = a->service_name,
@@ -122,7 +189,7 @@ Pb__Event *container_event_new(const Pb__Container *c, int64_t now_ms)
 	Pb__Event *e = msg_new(&pb__event__descriptor);
 
 	e->created_ms = now_ms;
-	e->object_id = c->assignment->task->id;
+	e->object_id = container_first_task_id(c->assignment->task);
 	e->name = container_name(c);
 	msg_set_str(&e->kind, "container");
 	container_add_labels(c, &e->attributes, &e->n_attributes);

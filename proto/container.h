@@ -12,13 +12,35 @@
 #define ADOPTED_FOR_LABEL "swarm.adopted-for"
 
 /**
- * A container ID has 64 hex digits. The first 16 are the task's ID, so that a manager can find any
- * container in the cluster from its ID alone.
+ * A container ID has 64 hex digits. The first 16 are the ID of its first task, so that a manager
+ * can find any container in the cluster from its ID alone.
  */
 struct container_id {
 	char text[65];
 };
 struct container_id container_id(uint64_t task_id);
+/** Several tasks of a slot may be runs of one container. The first of them gives it its ID. */
+static inline uint64_t container_first_task_id(const Pb__Task *t)
+{
+	return t->first_task_id != 0 ? t->first_task_id : t->id;
+}
+/** The ID that clients see. container_id(t->id) is accepted too, and means this very run. */
+static inline struct container_id container_id_of(const Pb__Task *t)
+{
+	return container_id(container_first_task_id(t));
+}
+static inline int64_t container_created_ms(const Pb__Task *t)
+{
+	return t->first_task_id != 0 ? t->first_created_ms : t->created_ms;
+}
+/** Whether `a`, rather than `b`, is the present run of the container that both belong to. */
+bool container_run_stands_before(const Pb__Container *a, const Pb__Container *b);
+bool container_task_stands_before(const Pb__Task *a, const Pb__Task *b);
+/** Leaves only each container's present run in the NULL-terminated list. */
+void container_drop_other_runs(const Pb__Container **list);
+/** Returns the container's present run among the `n` tasks, or NULL if none of them is its own. */
+const Pb__Task *container_find_run(ProtobufCMessage *const *tasks, size_t n,
+				   uint64_t first_task_id);
 /**
  * Turns a random ID into a task's, so that the short container ID has a letter. That is the default
  * host name, and the C library takes a name of digits alone for an address.
@@ -52,6 +74,13 @@ static inline bool spec_is_on_default_bridge(const Pb__TaskSpec *spec)
 	return spec->standalone->bridge == PB__BRIDGE_USE__BRIDGE_UNLESS_NETWORKS
 		       ? spec->n_networks == 0
 		       : spec->standalone->bridge == PB__BRIDGE_USE__BRIDGE_CONNECTED;
+}
+
+/** Whether the container was made with "--network container:NAME". */
+static inline bool spec_has_network_owner(const Pb__TaskSpec *spec)
+{
+	return spec->standalone != NULL &&
+	       (*spec->standalone->network_owner != 0 || spec->n_anchors > 0);
 }
 
 #define NETWORK_OPTION_ICC     "com.docker.network.bridge.enable_icc"

@@ -70,6 +70,9 @@ enum format_feature {
 	FEATURE_IMAGE_CHECKS = FORMAT_VERSION(0, 6),
 	FEATURE_UNANSWERED_STOP = FORMAT_VERSION(0, 6),
 	FEATURE_LASTING_GUARDS = FORMAT_VERSION(0, 6), /* outlast `run` and partial deploys */
+	FEATURE_LASTING_IDS = FORMAT_VERSION(0, 6),    /* Task.first_task_id */
+	FEATURE_NETWORK_OWNERS = FORMAT_VERSION(0, 6), /* they are looked up at the start */
+	FEATURE_REPLACED_PORTS = FORMAT_VERSION(0, 6), /* a node may change Task.host_ports */
 	FEATURE_WRITTEN_IMAGE_LINES = FORMAT_VERSION(0, 6),
 };
 

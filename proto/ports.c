@@ -287,3 +287,10 @@ void *port_search_next(struct port_search *s)
 		}
 	}
 }
+
+uint32_t ports_find_busy(const struct sw_error *err)
+{
+	const char *phrase = err->code == SW_EEXIST ? strstr(err->msg, BUSY_PORT_PREFIX) : NULL;
+
+	return phrase != NULL ? (uint32_t)strtoul(phrase + strlen(BUSY_PORT_PREFIX), NULL, 10) : 0;
+}

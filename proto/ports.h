@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "base/error.h"
 #include "base/ordered_map.h"
 #include "proto/types.pb-c.h"
 
@@ -14,6 +15,14 @@ enum {
 	WIREGUARD_PORT = 2378,           /* Cluster.wireguard_port of a new cluster */
 	WIREGUARD_LEGACY_PORT = 51820,   /* used in clusters that release 0.1 created */
 };
+
+/** A task that asks for any host port gets one of these. */
+enum { EPHEMERAL_PORT_FIRST = 32768, EPHEMERAL_PORT_LAST = 60999 };
+
+/** An error about a host port that is taken has the code SW_EEXIST, and this before the number. */
+#define BUSY_PORT_PREFIX "host port "
+/** Returns the port that such an error names, or 0 for any other error. */
+uint32_t ports_find_busy(const struct sw_error *err);
 
 /** The proxy reaches an inside port at any address of this /16 (see node_lane_address). */
 #define HTTP_LANE_ADDRESS 0xf3ff0000U

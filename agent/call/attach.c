@@ -8,6 +8,9 @@
 #include "agent/call/event_history.h"
 #include "agent/call/stdio.h"
 #include "base/mem.h"
+#include "proto/compose_container.h"
+#include "proto/container.h"
+#include "proto/format_features.h"
 
 struct attach {
 	struct call call;
@@ -102,10 +105,17 @@ static void attach_on_task_event(struct event_history_watch *w, const Pb__Contai
 	struct attach *a = container_of(w, struct attach, watch);
 	struct sw_error err;
 
+	w->task_id = c->assignment->task->id; /* it may be the container's next run */
 	if (event == TASK_EVENT_FAIL || event == TASK_EVENT_DESTROY)
 		attach_finish(a, NULL);
 	else if (event == TASK_EVENT_BEFORE_START && connect_to_container(a, c, &err) != 0)
 		attach_finish(a, &err);
+}
+
+static bool keeps_id_when_started(const Pb__TaskAssignment *a)
+{
+	return is_compose_container(a) && a->task->job_run == 0 &&
+	       format_has(a->format_version, FEATURE_LASTING_IDS);
 }
 
 /* Handles the caller's start message. */
@@ -118,13 +128,18 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 		return sw_fail(err, SW_EINVAL, "expected a single start message that names a task");
 	if (tasks_describe(a->call.env->tasks, start->location->task_id, &container, err) != 0)
 		return err->code;
-	if (container.revision->task->standalone == NULL &&
+	bool follows_container =
+		start->awaits_next_run && keeps_id_when_started(container.assignment);
+
+	if (container.revision->task->standalone == NULL && !follows_container &&
 	    container.state >= PB__CONTAINER_STATE__CONTAINER_EXITED)
 		return sw_fail(err, SW_EPRECOND, "the task has ended: %s",
 			       container.status->message);
 	a->caller_sends_input = start->input;
 	a->watch = (struct event_history_watch){.task_id = start->location->task_id,
 						.on_event = attach_on_task_event};
+	if (follows_container)
+		a->watch.first_task_id = container_first_task_id(container.assignment->task);
 	if (start->size != NULL)
 		set_terminal_size(a, start->size);
 	(void)!rpc_stream_send(a->call.stream, &confirmation.base);

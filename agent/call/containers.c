@@ -23,6 +23,9 @@ enum { REPLY_PAGE_BYTES = 256 * 1024, DEFAULT_HOSTNAME_LEN = 12 };
 /* Under Compose's rules, the tasks of a slot share a name. It means the one that runs, or ran last. */
 static bool has_better_claim(const Pb__Container *c, const Pb__Container *other)
 {
+	if (container_first_task_id(c->assignment->task) ==
+	    container_first_task_id(other->assignment->task))
+		return container_run_stands_before(c, other);
 	if (container_is_up(c) != container_is_up(other))
 		return container_is_up(c);
 	return container_compare_newest_first(&c, &other) < 0;
@@ -54,7 +57,10 @@ static int find_by_name(const struct tasks *tasks, const char *name, Pb__Contain
 	return rc;
 }
 
-/* Finds the container that has inherited this default host name (agent/task/inherit.h). */
+/*
+ * Finds the container that has inherited this default host name (agent/task/inherit.h), but not the
+ * ID that the name comes from, as before format 0.6.
+ */
 static bool find_heir_of_hostname(const struct tasks *tasks, const char *name, Pb__Container *ret)
 {
 	bool is_found = false;
@@ -66,7 +72,8 @@ static bool find_heir_of_hostname(const struct tasks *tasks, const char *name, P
 		uint64_t namesake = c.status->named_after_id;
 
 		task_id = c.assignment->task->id;
-		if (namesake == 0 || !container_id_has_prefix(namesake, name))
+		if (namesake == 0 || namesake == c.assignment->task->first_task_id ||
+		    !container_id_has_prefix(namesake, name))
 			continue;
 		if (!is_found || has_better_claim(&c, ret))
 			*ret = c;
@@ -75,14 +82,22 @@ static bool find_heir_of_hostname(const struct tasks *tasks, const char *name, P
 	return is_found;
 }
 
-/* Needs no search, so a client can afford to ask about each container. */
 static bool find_by_full_id(const struct tasks *tasks, const char *id, Pb__Container *ret)
 {
 	struct sw_error ignored;
 	uint64_t task_id;
 
-	return container_id_parse(id, &task_id) && sw_streq(id, container_id(task_id).text) &&
+	if (!container_id_parse(id, &task_id) || !sw_streq(id, container_id(task_id).text))
+		return false;
+	return tasks_describe_present_run(tasks, task_id, /* except_id */ 0, ret) ||
 	       tasks_describe(tasks, task_id, ret, &ignored) == 0;
+}
+
+static bool matches_id_prefix(const Pb__Task *t, const char *prefix)
+{
+	return container_id_has_prefix(container_first_task_id(t), prefix) ||
+	       (strlen(prefix) == DEFAULT_HOSTNAME_LEN &&
+		sw_skip_prefix(sw_id_format(t->id).text, prefix) != NULL);
 }
 
 /*
@@ -106,12 +121,15 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 		return rc;
 	for (uint64_t task_id = 0; rc != 0 && tasks_describe_next(tasks, task_id, &c);) {
 		task_id = c.assignment->task->id;
-		if (container_id_has_prefix(task_id, ref) ||
-		    (strlen(ref) == DEFAULT_HOSTNAME_LEN &&
-		     sw_skip_prefix(sw_id_format(task_id).text, ref) != NULL)) {
+		if (!matches_id_prefix(c.assignment->task, ref))
+			continue;
+		bool is_another_run =
+			n_matches > 0 && container_first_task_id(c.assignment->task) ==
+						 container_first_task_id(found.assignment->task);
+
+		if (!is_another_run || container_run_stands_before(&c, &found))
 			found = c;
-			n_matches++;
-		}
+		n_matches += !is_another_run;
 	}
 	if (n_matches == 0)
 		return sw_fail(err, SW_ENOTFOUND, "No such container: %s", ref);
@@ -246,7 +264,8 @@ static int set_paused(const struct call_env *env, const Pb__Container *c, bool p
 	struct rt_container *container = tasks_get_running_container(env->tasks, task_id, NULL);
 
 	if (container == NULL || c->paused == paused)
-		return sw_fail(err, SW_EPRECOND, "container %s is %s", container_id(task_id).text,
+		return sw_fail(err, SW_EPRECOND, "container %s is %s",
+			       container_id_of(c->assignment->task).text,
 			       !paused     ? "not paused"
 			       : c->paused ? "already paused"
 					   : "not running");
@@ -341,6 +360,9 @@ void container_action_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 	(void)!rpc_stream_send(s, &accepted_reply.base);
 	a->watch = (struct event_history_watch){.task_id = request->task_id,
 						.on_event = action_on_task_event};
+	if (request->action == PB__CONTAINER_ACTION__ACTION_WAIT_NEXT_EXIT ||
+	    request->action == PB__CONTAINER_ACTION__ACTION_WAIT_REMOVED)
+		a->watch.first_task_id = container_first_task_id(c.assignment->task);
 	if (rc == ACTION_COMPLETE)
 		action_succeed(a, &c);
 	else

@@ -223,20 +223,28 @@ void event_history_add_exec(struct event_history *history, uint64_t task_id, enu
 
 void event_history_add(struct event_history *history, uint64_t task_id, enum task_event event)
 {
-	Pb__Container c;
+	Pb__Container c, other_run;
 
 	if (tasks_describe(history->tasks, task_id, &c, NULL) != 0)
 		return;
+	uint64_t first_task_id = container_first_task_id(c.assignment->task);
+	/* A container is gone only when the last of its runs is. */
+	bool concerns_container =
+		event != TASK_EVENT_DESTROY ||
+		!tasks_describe_present_run(history->tasks, first_task_id, task_id, &other_run);
+
 	if (event == TASK_EVENT_START)
-		event_history_add_network_changes(history, task_id, NULL, c.revision->task);
-	if (docker_event_names[event] != NULL)
+		event_history_add_network_changes(history, first_task_id, NULL, c.revision->task);
+	if (docker_event_names[event] != NULL && concerns_container)
 		event_history_record(history, &c, event);
 	if (event == TASK_EVENT_DIE)
-		event_history_add_network_changes(history, task_id, c.revision->task, NULL);
+		event_history_add_network_changes(history, first_task_id, c.revision->task, NULL);
 	sw_list_each_safe (l, &history->watches) {
 		struct event_history_watch *w = sw_list_entry(l, struct event_history_watch, link);
+		bool follows_container = w->first_task_id != 0;
 
-		if (w->task_id == task_id)
+		if (follows_container ? w->first_task_id == first_task_id && concerns_container
+				      : w->task_id == task_id)
 			w->on_event(w, &c, event);
 	}
 }

@@ -19,6 +19,7 @@ void event_history_add(struct event_history *history, uint64_t task_id, enum tas
 struct event_history_watch {
 	struct sw_list link;
 	uint64_t task_id;
+	uint64_t first_task_id; /* if set, it receives the events of all runs of that container */
 	void (*on_event)(struct event_history_watch *w, const Pb__Container *c,
 			 enum task_event event);
 };

@@ -136,6 +136,7 @@ static void track_container_log(const Pb__TaskAssignment *a, const struct rt_con
 	const Pb__TaskLogsRequest *r = sub->request;
 	bool is_requested_by_id =
 		contains_id(a->task->id, r->task_ids, r->n_task_ids) ||
+		container_first_task_id(a->task) == r->first_task_id ||
 		contains_id(a->task->service_id, r->service_ids, r->n_service_ids);
 
 	if (!is_requested_by_id && *r->service_name == 0 && *r->stack_name == 0)
@@ -384,7 +385,7 @@ void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	sub->stream = s;
 	sub->request = msg_clone_of(Pb__TaskLogsRequest, request);
 	sub->search = search;
-	sub->merge.tail_is_overall = request->merged;
+	sub->merge.tail_is_overall = request->merged || request->first_task_id != 0;
 	sub->merge.options = (struct log_options){
 		.since_ns = ms_to_ns(request->since_ms),
 		.until_ns = request->until_ms != 0 ? ms_to_ns(request->until_ms) + 999999 : 0,

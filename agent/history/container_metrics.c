@@ -187,8 +187,7 @@ static char *format_labels(const Pb__Container *c)
 	sw_automsg Pb__ContainerSpec *all = msg_new(&pb__container_spec__descriptor);
 	sw_autofree char *name = container_name(c);
 	/* cAdvisor has the cgroup's path here, and dashboards select by Docker's form of it. */
-	sw_autofree char *id =
-		sw_asprintf("/docker/%s", container_id(c->assignment->task->id).text);
+	sw_autofree char *id = sw_asprintf("/docker/%s", container_id_of(c->assignment->task).text);
 
 	add_label(&labels, "id", id);
 	add_label(&labels, "name", name);

@@ -54,14 +54,15 @@ uint64_t task_inherits_files_from(const struct task *t)
 void task_inherit_hostname(struct task *t)
 {
 	if (t->status.named_after_id != 0 || *t->revision->task->container->hostname != 0 ||
-	    !format_has(t->assignment->format_version, FEATURE_INHERITED_HOSTNAMES) ||
-	    task_inherits_files_from(t) == 0)
+	    !format_has(t->assignment->format_version, FEATURE_INHERITED_HOSTNAMES))
 		return;
-	const struct task *donor = find_donor(t);
+	const struct task *donor = task_inherits_files_from(t) != 0 ? find_donor(t) : NULL;
 
 	/* A name from before release 0.3 has another form, which the managers don't announce. */
-	if (!donor->hostname_is_id)
-		return;
-	t->status.named_after_id = donor->status.named_after_id ?: donor->id;
-	tasks_save_record(t->tasks, t);
+	if (donor != NULL && donor->hostname_is_id)
+		t->status.named_after_id = donor->status.named_after_id ?: donor->id;
+	else
+		t->status.named_after_id = t->assignment->task->first_task_id;
+	if (t->status.named_after_id != 0)
+		tasks_save_record(t->tasks, t);
 }

@@ -9,6 +9,7 @@
 #include "base/id.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/container.h"
 #include "proto/msg.h"
 
 #include <signal.h>
@@ -16,6 +17,7 @@
 enum {
 	RESTART_DELAY_MS = 1000, /* by then, the anchor's own exit has been noticed */
 	STOP_MARGIN_MS = 5000,
+	OWNERS_MAX = 64, /* in a chain of containers that use each other's network */
 };
 
 /* Returns the task of the i-th anchor, or NULL if it is not on this node. */
@@ -29,8 +31,40 @@ static struct task *anchor_of(const struct task *t, size_t i)
 	return found != NULL && found->id == task->anchor_task_ids[i] ? found : NULL;
 }
 
+static bool names_network_owner(const struct task *t)
+{
+	return task_is_standalone(t) && *t->revision->task->standalone->network_owner != 0;
+}
+
+/* Returns the other standalone container that `t` names, or NULL if there is none now. */
+static const struct task *find_network_owner(const struct task *t)
+{
+	const char *ref = t->revision->task->standalone->network_owner;
+	const struct task *found = NULL;
+	uint64_t id;
+
+	if (container_id_parse(ref, &id)) {
+		found = tasks_next_task(t->tasks, id - 1);
+		return found != NULL && found->id == id && task_is_standalone(found) ? found : NULL;
+	}
+	for (const struct task *other = tasks_next_task(t->tasks, 0); other != NULL;
+	     other = tasks_next_task(t->tasks, other->id)) {
+		if (other == t || !task_is_standalone(other))
+			continue;
+		bool has_name = sw_streq(other->revision->task->standalone->name, ref);
+
+		if (has_name && !other->unassigned)
+			return other;
+		if (has_name || (found == NULL && container_id_has_prefix(other->id, ref)))
+			found = other;
+	}
+	return found;
+}
+
 static const struct task *network_anchor_of(const struct task *t)
 {
+	if (names_network_owner(t))
+		return find_network_owner(t);
 	for (size_t i = 0; i < t->revision->task->n_anchors; i++)
 		if (t->revision->task->anchors[i]->network)
 			return anchor_of(t, i);
@@ -57,8 +91,19 @@ static bool offers_volumes(const struct task *a)
 	return a->container != NULL && !a->busy && rt_data_of(a->container) != NULL;
 }
 
+/* A standalone container has no sandbox when only its files are created. */
+static bool needs_network_owner(const struct task *t)
+{
+	return names_network_owner(t) && (t->netns != NULL || t->container != NULL);
+}
+
 char *sidecar_wait_reason(struct task *t)
 {
+	const struct task *owner = needs_network_owner(t) ? find_network_owner(t) : NULL;
+
+	if (needs_network_owner(t) && (owner == NULL || !offers_network(owner)))
+		return sw_asprintf("waiting for container %s, whose network it uses",
+				   t->revision->task->standalone->network_owner);
 	for (size_t i = 0; i < t->revision->task->n_anchors; i++) {
 		const Pb__Anchor *spec = t->revision->task->anchors[i];
 		const struct task *a = anchor_of(t, i);
@@ -118,11 +163,12 @@ void sidecar_share_network(const struct task *t, struct shared_network *s, struc
 {
 	const struct task *owner = network_anchor_of(t);
 
-	if (owner == NULL)
+	if (owner == NULL || spec->files_only)
 		return;
 	spec->anchor_pid = rt_container_pid(owner->container);
-	for (const struct task *next; (next = network_anchor_of(owner)) != NULL;)
-		owner = next;
+	/* Renamed containers could name each other. */
+	for (unsigned i = 0; i < OWNERS_MAX && network_anchor_of(owner) != NULL; i++)
+		owner = network_anchor_of(owner);
 	sw_automsg Pb__ContainerSpec *owner_spec = task_expanded_spec(owner);
 
 	if (sw_streq(owner->revision->task->network_mode, "host"))
@@ -257,6 +303,9 @@ bool sidecars_stop(struct task *anchor)
 	uint64_t cursor = 0, wait_ms = 0;
 
 	for (struct task *t; (t = next_sidecar(anchor, &cursor)) != NULL;) {
+		/* It is killed when its owner exits, and may later join another of that name. */
+		if (names_network_owner(t))
+			continue;
 		if (task_stop_grace_ms(t) + STOP_MARGIN_MS > wait_ms)
 			wait_ms = task_stop_grace_ms(t) + STOP_MARGIN_MS;
 		t->sidecar.anchor_is_stopping = true;

@@ -5,6 +5,7 @@
  */
 #include "agent/task/task.h"
 
+#include "agent/task/host_ports.h"
 #include "base/clock.h"
 #include "base/str.h"
 #include "proto/container.h"
@@ -87,6 +88,7 @@ void standalone_take_revision(struct task *t, const Pb__TaskAssignment *assignme
 
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
 	t->revision = msg_clone_of(Pb__Revision, revision);
+	host_ports_keep(t);
 	free(take_ptr(&t->standalone.change_error));
 	if (!task_has_same_addresses(old_assignment->task, assignment->task) ||
 	    spec_is_on_default_bridge(old) != spec_is_on_default_bridge(spec)) {

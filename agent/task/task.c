@@ -25,6 +25,7 @@
 
 #include "agent/task/data.h"
 #include "agent/task/hooks.h"
+#include "agent/task/host_ports.h"
 #include "agent/task/inherit.h"
 #include "agent/task/listening.h"
 #include "agent/task/paused.h"
@@ -79,6 +80,7 @@ void task_free(struct task *t)
 	msg_set_str(&t->status.last_exit, "");
 	msg_set_str(&t->status.request_error, "");
 	msg_free((ProtobufCMessage *)t->status.data);
+	free(t->status.host_ports);
 	free(t->netns);
 	free(t->probe.error);
 	free(t->listening.problem);
@@ -355,6 +357,12 @@ static void task_on_networks_joined(void *arg, const char *netns, const struct s
 	struct task *t = arg;
 
 	t->busy = false;
+	if (err != NULL && !task_should_stop(t) && host_ports_replace(t, err)) {
+		t->must_rejoin = true;
+		task_advance(t);
+		return;
+	}
+	t->n_port_draws = 0;
 	if (err != NULL && !task_should_stop(t)) {
 		fail_task(t, err);
 	} else {
@@ -407,7 +415,8 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
 		standalone_rest(t);
 	else
 		task_set_step(t, err != NULL ? STEP_ENDED : STEP_CREATED);
-	if (err == NULL && t->started_wall_ms == 0 && t->standalone.kept == NULL)
+	if (err == NULL && t->started_wall_ms == 0 && t->standalone.kept == NULL &&
+	    t->assignment->task->first_task_id == 0)
 		task_emit_event(t, TASK_EVENT_CREATE);
 	task_advance(t);
 }
@@ -447,7 +456,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	struct sw_id_text predecessor_id = sw_id_format(predecessor);
 	uint64_t donor = task_inherits_files_from(t);
 	struct sw_id_text donor_id = sw_id_format(donor);
-	struct container_id long_id = container_id(t->id);
+	struct container_id long_id = container_id_of(t->assignment->task);
 	sw_auto(shared_network) struct shared_network shared = {0};
 	struct rt_spec spec = {
 		.id = id.text,

@@ -74,6 +74,7 @@ struct task {
 	bool must_rejoin;        /* its addresses have changed since, before its first start */
 	bool hostname_is_id;     /* as in Pb__Container; its cgroup then has that ID too */
 	bool has_egress;         /* it may reach addresses outside its networks */
+	size_t n_port_draws;     /* host_ports.c; since it last had a sandbox */
 	int64_t started_wall_ms; /* wall clock: when the container was last started */
 	int64_t exited_wall_ms;  /* when it last exited under this agent; outlasts the next start */
 	uint64_t record_digest;  /* digest of the task's record on disk; 0 = none saved */

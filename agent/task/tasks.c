@@ -8,6 +8,7 @@
  */
 #include "agent/task/data.h"
 #include "agent/task/hooks.h"
+#include "agent/task/host_ports.h"
 #include "agent/task/listening.h"
 #include "agent/task/project.h"
 #include "agent/task/records.h"
@@ -289,6 +290,7 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 
 	t->assignment = owned_record->assignment;
 	t->revision = owned_record->revision;
+	host_ports_keep(t);
 	t->has_egress = owned_record->egress;
 	t->hostname_is_id = owned_record->hostname_is_id;
 	t->standalone.should_run = owned_record->should_run && task_is_standalone(t);
@@ -473,6 +475,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
+	host_ports_keep(t);
 	t->must_rejoin |= has_new_addresses && t->holds_sandbox;
 	if (t->revision == NULL) {
 		t->revision = msg_clone_of(Pb__Revision, revision);

@@ -52,6 +52,23 @@ int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_er
 				    err);
 }
 
+/* If the managers can't tell, the caller's next call fails on the first run, and says why. */
+static uint64_t find_present_run(struct cli *cli, uint64_t first_task_id)
+{
+	Pb__ListRequest req = PB__LIST_REQUEST__INIT;
+	sw_auto(object_list) struct object_list runs = {0};
+	struct sw_error ignored;
+	struct client *c;
+
+	req.kind = PB__KIND__KIND_TASK;
+	req.first_task_id = first_task_id;
+	if (cli_get_client(cli, &c, &ignored) != 0 || client_list(c, &req, &runs, &ignored) != 0)
+		return first_task_id;
+	const Pb__Task *present = container_find_run(runs.items, runs.n_items, first_task_id);
+
+	return present != NULL ? present->id : first_task_id;
+}
+
 bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret_task_id)
 {
 	sw_automsg Pb__ContainersReply *found = NULL;
@@ -59,13 +76,16 @@ bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret
 	bool has_several_dots = last_dot != strchr(ref, '.');
 	struct sw_error ignored;
 
+	if (container_id_parse(ref, ret_task_id)) {
+		*ret_task_id = find_present_run(cli, *ret_task_id);
+		return true;
+	}
 	/*
 	 * A container's name, such as SERVICE.SLOT.TASK_ID, ends with the task's ID. At least two
 	 * dots are required, so that the task name SERVICE.NODE_ID is not mistaken for a container
 	 * name.
 	 */
-	if (container_id_parse(ref, ret_task_id) ||
-	    (has_several_dots && sw_id_parse(last_dot + 1, ret_task_id)))
+	if (has_several_dots && sw_id_parse(last_dot + 1, ret_task_id))
 		return true;
 	if (!is_short_container_id(ref) || host_list_containers(cli, ref, &found, &ignored) != 0)
 		return false;

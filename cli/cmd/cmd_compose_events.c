@@ -18,7 +18,7 @@ static bool print_event(struct compose_watch *w, const struct compose_container 
 			const char *action)
 {
 	sw_autofree char *image = image_display_name(c->service->spec->task->container->image);
-	struct container_id id = container_id(c->task->id);
+	struct container_id id = container_id_of(c->task);
 	char time[32], exit_code[32] = "";
 
 	if (w->cli->n_args > 0 && !sw_strv_has(w->cli->args, c->key))
@@ -68,7 +68,7 @@ struct exit_wait {
 
 static void note_exit(struct exit_wait *e, const struct compose_container *c)
 {
-	printf("container \"%s\" exited with status code %d\n", container_id(c->task->id).text,
+	printf("container \"%s\" exited with status code %d\n", container_id_of(c->task).text,
 	       c->task->exit_code);
 	e->exit_code = c->task->exit_code ?: e->exit_code;
 }

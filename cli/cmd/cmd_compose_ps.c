@@ -142,11 +142,11 @@ static json_t *container_row(const struct cli *cli, const struct compose_view *v
 	json_t *row = json_pack(
 		"{so ss ss ss ss ss so ss ss ss so ss si ss}", "ID",
 		json_sprintf("%.*s", wants_full_id ? -1 : SHORT_ID_LEN,
-			     container_id(c->task->id).text),
+			     container_id_of(c->task).text),
 		"Name", c->name, "Names", c->name, "Project", v->name, "Service", c->key, "Image",
 		image, "Command", command_text(cli, spec), "CreatedAt",
-		sw_time_rfc3339(c->task->created_ms, created), "RunningFor",
-		human_time_ago(c->task->created_ms, sw_wall_ms(), ago), "State",
+		sw_time_rfc3339(container_created_ms(c->task), created), "RunningFor",
+		human_time_ago(container_created_ms(c->task), sw_wall_ms(), ago), "State",
 		compose_state_name(c), "Status", status_text(c, node), "Health", health_of(c),
 		"ExitCode", c->state == CONTAINER_IS_RUNNING ? 0 : c->task->exit_code, "Node",
 		node != NULL && node->description != NULL ? node->description->hostname : "");

@@ -176,6 +176,7 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 	if (!request.is_stack && host_find_task_of_container(cli, request.ref, &task_id)) {
 		task_id_text = sw_id_format(task_id);
 		request.ref = task_id_text.text;
+		request.whole_container = strchr(cli->args[0], '.') == NULL; /* not a task's name */
 		l.is_raw = true; /* the lines of one container get no prefix */
 	}
 	return log_printer_run(&l, &request, err);

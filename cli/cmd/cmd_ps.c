@@ -102,10 +102,15 @@ int cmd_ps(struct cli *cli, struct sw_error *err)
 		return rc;
 	for (size_t i = 0; (filter = cli_option_nth_value(cli, "filter", i)) != NULL; i++)
 		include_stopped |= sw_skip_prefix(filter, "status=") != NULL;
+	sw_autofree const Pb__Container **containers =
+		sw_new_n(const Pb__Container *, reply->n_containers + 1);
+
 	for (size_t i = 0; i < reply->n_containers; i++)
-		if (include_stopped || container_is_up(reply->containers[i]))
-			json_array_append_new(
-				rows, container_row(cli, reply->containers[i], image_cache));
+		containers[i] = reply->containers[i];
+	container_drop_other_runs(containers);
+	for (const Pb__Container **c = containers; *c != NULL; c++)
+		if (include_stopped || container_is_up(*c))
+			json_array_append_new(rows, container_row(cli, *c, image_cache));
 	return cli_print_rows(cli, rows,
 			      "table {{.ID}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t"
 			      "{{.Status}}\t{{.Ports}}\t{{.Names}}",

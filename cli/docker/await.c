@@ -231,6 +231,18 @@ struct object_list await_list(struct request *r, Pb__Kind kind, uint64_t service
 	return a != NULL ? a->objects : (struct object_list){0};
 }
 
+struct object_list await_runs(struct request *r, uint64_t service_id, uint64_t first_task_id)
+{
+	Pb__ListRequest message = PB__LIST_REQUEST__INIT;
+	const struct rpc_answer *a;
+
+	message.kind = PB__KIND__KIND_TASK;
+	message.service_id = service_id;
+	message.first_task_id = first_task_id;
+	a = get_answer(r, METHOD_List, &message, READ_TIMEOUT_MS);
+	return a != NULL ? a->objects : (struct object_list){0};
+}
+
 const void *await_object(struct request *r, Pb__Kind kind, const char *ref)
 {
 	Pb__ListRequest message = PB__LIST_REQUEST__INIT;

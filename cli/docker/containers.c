@@ -55,6 +55,7 @@ const Pb__Container **list_local_containers(struct request *r)
 		n = 0;
 	containers[n] = NULL;
 	qsort(containers, n, sizeof *containers, container_compare_newest_first);
+	container_drop_other_runs(containers);
 	return containers;
 }
 
@@ -260,7 +261,7 @@ static int64_t filter_time_ms(struct request *r, const char *key, int64_t fallba
 	const char *ref = filters_value(r->filters, key, 0) ?: request_param(r, key);
 	const Pb__Container *c = *ref != 0 ? find_local_container_named(r, ref) : NULL;
 
-	return c != NULL ? c->assignment->task->created_ms : fallback;
+	return c != NULL ? container_created_ms(c->assignment->task) : fallback;
 }
 
 static bool filter_allows_either(const struct request *r, const char *key, const char *a,
@@ -270,14 +271,29 @@ static bool filter_allows_either(const struct request *r, const char *key, const
 	       filters_match(r->filters, key, FILTER_EQUAL, b);
 }
 
-/* A script that selects a project's containers by their service's name still finds them. */
+static bool has_name_filter_with(const struct request *r, const char *text)
+{
+	const char *pattern;
+
+	for (size_t i = 0; (pattern = filters_value(r->filters, "name", i)) != NULL; i++)
+		if (strstr(pattern, text) != NULL)
+			return true;
+	return false;
+}
+
+/*
+ * A script that selects a project's containers by their service's name still finds them. The random
+ * part of a task's name counts only for such a pattern, or "db" would match strangers by chance.
+ */
 static bool matches_task_name(const struct request *r, const Pb__Container *c)
 {
 	sw_autofree char *name = NULL, *path = NULL;
 
 	if (!is_compose_container(c->assignment))
 		return false;
-	name = container_task_name(c->assignment);
+	name = has_name_filter_with(r, c->assignment->service_name)
+		       ? container_task_name(c->assignment)
+		       : compose_task_name_stem(c->assignment);
 	path = sw_asprintf("/%s", name);
 	return filters_match(r->filters, "name", FILTER_PATTERN, name) ||
 	       filters_match(r->filters, "name", FILTER_PATTERN, path);
@@ -376,7 +392,7 @@ void containers_list(struct request *r)
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {
 		sw_autojson json_t *summary = NULL;
-		int64_t created_ms = containers[i]->assignment->task->created_ms;
+		int64_t created_ms = container_created_ms(containers[i]->assignment->task);
 
 		if ((!include_stopped && !container_is_up(containers[i])) ||
 		    created_ms <= since_ms || created_ms >= before_ms)

@@ -12,6 +12,10 @@
 #include "proto/format_features.h"
 #include "proto/task_state.h"
 
+#include <errno.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+
 /*
  * Fails the request with `reason`. Docker's CLI exits with status 127 if the message contains
  * "executable file not found", and with 126 if it contains "permission denied". These phrases come
@@ -148,30 +152,61 @@ static void add_volumes_from(struct request *r, Pb__ContainerSpec *c)
 	}
 }
 
-/* "--network container:NAME" makes the container a sidecar (Anchor in proto/types.proto). */
-static void add_network_anchor(struct request *r, const Pb__ServiceSpec *spec)
+void refuse_network_of_service(struct request *r, const char *ref)
+{
+	sw_fail(&r->err, SW_EUNSUPP,
+		"container %.100s belongs to a service: to share its network, use "
+		"\"network_mode: service:NAME\" in the same stack",
+		ref);
+}
+
+/* Before format 0.6, the managers bind the container to a task that has started (Anchor). */
+static void add_network_anchor(struct request *r, Pb__TaskSpec *spec, const Pb__Container *owner,
+			       const char *ref)
+{
+	Pb__Anchor *anchor;
+
+	if (owner == NULL || owner->state != PB__CONTAINER_STATE__CONTAINER_RUNNING) {
+		sw_fail(&r->err, owner != NULL ? SW_EPRECOND : SW_EINVAL,
+			"cannot join network namespace of a non running container: %.100s; start "
+			"it "
+			"first, or upgrade the cluster to format version 0.6",
+			ref);
+		return;
+	}
+	anchor = msg_new(&pb__anchor__descriptor);
+	anchor->service = sw_strdup(owner->assignment->service_name);
+	anchor->network = true;
+	msg_add(&spec->anchors, &spec->n_anchors, anchor);
+}
+
+/*
+ * Handles "--network container:NAME". That container need not exist before the start. As in Docker,
+ * one that does is remembered by its ID, so that it may be renamed.
+ */
+static void add_network_owner(struct request *r, Pb__TaskSpec *spec, uint32_t format)
 {
 	const char *ref =
 		sw_skip_prefix(json_text_at_path(r->body, "HostConfig.NetworkMode"), "container:");
-	const Pb__Container *other = ref != NULL ? find_local_container_named(r, ref) : NULL;
-	Pb__Anchor *anchor;
 
-	if (r->err.code == SW_ENOTFOUND) /* a 404 would make the client pull the image */
-		r->err.code = SW_EINVAL;
-	if (other == NULL)
+	if (ref == NULL || !request_can_continue(r))
 		return;
-	if (other->revision->task->standalone == NULL)
-		sw_fail(&r->err, SW_EUNSUPP,
-			"container %.100s belongs to a service: to share its network, use "
-			"\"network_mode: service:NAME\" in the same stack",
-			ref);
-	else if (other->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
-		sw_fail(&r->err, SW_EPRECOND,
-			"cannot join network namespace of a non running container: %.100s", ref);
-	anchor = msg_new(&pb__anchor__descriptor);
-	anchor->service = sw_strdup(other->assignment->service_name);
-	anchor->network = true;
-	msg_add(&spec->task->anchors, &spec->task->n_anchors, anchor);
+	const Pb__Container *owner = find_local_container_named(r, ref);
+
+	request_ignore_error(r, SW_ENOTFOUND);
+	if (!request_can_continue(r))
+		return;
+	if (*ref == 0)
+		sw_fail(&r->err, SW_EINVAL, "invalid network mode: expected container:NAME");
+	else if (owner != NULL && owner->revision->task->standalone == NULL)
+		refuse_network_of_service(r, ref);
+	else if (!format_has(format, FEATURE_NETWORK_OWNERS))
+		add_network_anchor(r, spec, owner, ref);
+	else if (owner != NULL)
+		msg_set_str(&spec->standalone->network_owner,
+			    container_id_of(owner->assignment->task).text);
+	else
+		msg_set_str(&spec->standalone->network_owner, ref + (*ref == '/'));
 }
 
 static bool is_port_published(const Pb__Container *const *containers, const Pb__PortConfig *p)
@@ -184,7 +219,25 @@ static bool is_port_published(const Pb__Container *const *containers, const Pb__
 	return false;
 }
 
-/* For "-p 9000-9010:80", takes the first port that no container on this node has. */
+/* This process is in the host's network namespace. If it can't tell, the start will. */
+static bool is_port_bound(const Pb__PortConfig *p)
+{
+	const struct sockaddr_in address = {.sin_family = AF_INET,
+					    .sin_port = htons((uint16_t)p->published)};
+	bool is_udp = p->protocol == PB__PROTOCOL__UDP;
+	sw_autoclose int fd =
+		socket(AF_INET, (is_udp ? SOCK_DGRAM : SOCK_STREAM) | SOCK_CLOEXEC, 0);
+	int on = 1;
+
+	if (fd < 0)
+		return false;
+	if (!is_udp) /* ignore old connections in TIME_WAIT */
+		setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+	return bind(fd, (const struct sockaddr *)&address, sizeof address) != 0 &&
+	       errno == EADDRINUSE;
+}
+
+/* For "-p 9000-9010:80", takes the first port that no container or program on this node has. */
 static void choose_ports_from_ranges(struct request *r, const Pb__ServiceSpec *spec)
 {
 	sw_autofree const Pb__Container **containers = NULL;
@@ -194,8 +247,11 @@ static void choose_ports_from_ranges(struct request *r, const Pb__ServiceSpec *s
 
 		if (p->extra_ports > 0 && containers == NULL)
 			containers = list_local_containers(r);
-		for (; p->extra_ports > 0 && is_port_published(containers, p); p->extra_ports--)
+		while (p->extra_ports > 0 &&
+		       (is_port_published(containers, p) || is_port_bound(p))) {
 			p->published++;
+			p->extra_ports--;
+		}
 		p->extra_ports = 0;
 	}
 }
@@ -293,7 +349,7 @@ void containers_create(struct request *r)
 	if (format_has(format, FEATURE_CONSOLE_SIZE))
 		read_console_size(r->body, req->spec->task->container);
 	add_volumes_from(r, req->spec->task->container);
-	add_network_anchor(r, req->spec);
+	add_network_owner(r, req->spec->task, format);
 	choose_ports_from_ranges(r, req->spec);
 	const char *logs_warning = container_docker_logs_warning(req->spec->task->container);
 

@@ -19,7 +19,8 @@ struct exec {
 	char id[65];          /* 32 random bytes, in hex */
 	Pb__ExecStart *start; /* the RPC message that starts the command */
 	size_t memory_bytes;  /* counts toward EXEC_MEMORY_LIMIT */
-	bool is_local;        /* the container is on this node */
+	struct container_id container_id;
+	bool is_local; /* the container is on this node */
 	bool attach_stdout, attach_stderr, started;
 	/* The HTTP request that started the command. NULL unless the command is running. */
 	struct request *active_request;
@@ -168,6 +169,7 @@ void exec_create(struct request *r)
 	start->location = msg_clone(&found.location.base);
 	e = sw_new(struct exec);
 	e->start = take_ptr(&start);
+	e->container_id = container_id_of(found.info->assignment->task);
 	e->is_local = found.is_local;
 	e->detach_keys = detach_keys;
 	e->attach_stdout = is_set_at_path(r->body, "AttachStdout");
@@ -192,10 +194,9 @@ void exec_inspect(struct request *r)
 	args = json_array();
 	for (size_t i = 1; i < e->start->n_command; i++)
 		json_array_append_new(args, json_string(e->start->command[i]));
-	json = json_pack("{sssssbsbsbsbsi}", "ID", e->id, "ContainerID",
-			 container_id(e->start->location->task_id).text, "Running",
-			 e->active_request != NULL, "OpenStdin", e->start->input, "OpenStdout",
-			 e->attach_stdout, "OpenStderr", e->attach_stderr, "Pid", 0);
+	json = json_pack("{sssssbsbsbsbsi}", "ID", e->id, "ContainerID", e->container_id.text,
+			 "Running", e->active_request != NULL, "OpenStdin", e->start->input,
+			 "OpenStdout", e->attach_stdout, "OpenStderr", e->attach_stderr, "Pid", 0);
 	set_json_at_path(json, "ExitCode",
 			 e->started && e->active_request == NULL ? json_integer(e->exit_code)
 								 : json_null());
@@ -350,6 +351,7 @@ void exec_attach(struct request *r)
 		return;
 	start.location = &found.location;
 	start.input = request_bool_param(r, "stdin");
+	start.awaits_next_run = found.info->state == PB__CONTAINER_STATE__CONTAINER_EXITED;
 	if (!request_bool_param(r, "stream")) {
 		reply_with_past_output(r, &found, spec->tty);
 	} else if (replay_logs && !start.input) {

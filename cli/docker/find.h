@@ -65,6 +65,8 @@ json_t *find_network(struct request *r);
 
 /** Fails the request, in the words from which Docker's CLI derives its exit status. */
 void report_container_failure(struct request *r, const char *original);
+/** Fails the request, because the container `ref` is a service's and does not lend its network. */
+void refuse_network_of_service(struct request *r, const char *ref);
 
 /* ---- images.c ---- */
 

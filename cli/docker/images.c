@@ -218,7 +218,7 @@ static void refuse_id_of_running_image(struct request *r, const char *ref)
 				"conflict: unable to delete %.12s (cannot be forced) - "
 				"image is being used by running container %.12s",
 				(*c)->image_id + strlen("sha256:"),
-				container_id((*c)->assignment->task->id).text);
+				container_id_of((*c)->assignment->task).text);
 }
 
 void images_remove(struct request *r)

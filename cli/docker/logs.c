@@ -95,10 +95,10 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 /*
  * Streams the log of the service or task `id`. `seen_version` is the version that the object had
  * when we looked it up. The manager does not answer until it has caught up with that version. With
- * `until_task_ends`, the stream ends when the task does.
+ * `is_container`, the stream has the container's earlier runs too, and ends when the task does.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
-				bool until_task_ends)
+				bool is_container)
 {
 	const struct log_options *options = r->state;
 	struct sw_id_text ref = sw_id_format(id);
@@ -107,7 +107,7 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 	req.ref = ref.text;
 	req.min_index = seen_version;
 	req.follow = follow;
-	req.until_tasks_end = until_task_ends;
+	req.until_tasks_end = req.whole_container = is_container;
 	req.tail = options->tail;
 	req.since_ms = options->since_ms;
 	stream_open(r, &callbacks, METHOD_ServiceLogs, &req);
@@ -123,7 +123,7 @@ static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t 
 	if (options == NULL)
 		return;
 	options->service_id = request_bool_param(r, "details") ? s->id : 0;
-	stream_from_manager(r, id, seen_version, follow, /* until_task_ends */ false);
+	stream_from_manager(r, id, seen_version, follow, /* is_container */ false);
 }
 
 void logs_stream_service(struct request *r)
@@ -152,11 +152,12 @@ void reply_with_container_logs(struct request *r, const struct found_container *
 		return;
 	if (!c->is_local) {
 		stream_from_manager(r, c->location.task_id, c->info->assignment->task->version,
-				    follow, /* until_task_ends */ true);
+				    follow, /* is_container */ true);
 		return;
 	}
 	req.task_ids = (uint64_t *)&c->location.task_id;
 	req.n_task_ids = 1;
+	req.first_task_id = c->info->assignment->task->first_task_id;
 	req.follow = follow;
 	req.until_tasks_end = true;
 	req.tail = options->tail;

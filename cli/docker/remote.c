@@ -69,10 +69,25 @@ static const Pb__Task *find_task_by_short_id(struct request *r, const char *id)
 {
 	struct object_list tasks = await_list(r, PB__KIND__KIND_TASK, 0 /* any service */);
 
-	for (size_t i = 0; i < tasks.n_items; i++)
-		if (container_id_has_prefix(((const Pb__Task *)tasks.items[i])->id, id))
-			return (const Pb__Task *)tasks.items[i];
+	for (size_t i = 0; i < tasks.n_items; i++) {
+		uint64_t first_task_id = container_first_task_id((const Pb__Task *)tasks.items[i]);
+
+		if (container_id_has_prefix(first_task_id, id))
+			return container_find_run(tasks.items, tasks.n_items, first_task_id);
+	}
 	return NULL;
+}
+
+static const Pb__Task *find_task_by_long_id(struct request *r, uint64_t first_task_id)
+{
+	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, sw_id_format(first_task_id).text);
+
+	if (t != NULL && (!task_has_ended(t) || t->first_task_id != 0))
+		return t;
+	request_ignore_error(r, SW_ENOTFOUND); /* the history may have lost its first run */
+	struct object_list runs = await_runs(r, t != NULL ? t->service_id : 0, first_task_id);
+
+	return container_find_run(runs.items, runs.n_items, first_task_id);
 }
 
 static bool has_compose_name(const Pb__Service *s, const Pb__Task *t, const char *name)
@@ -122,7 +137,9 @@ static const Pb__Task *find_task_by_compose_name(struct request *r, const char *
 		    (found == NULL || task_stands_before(t, found)))
 			found = t;
 	}
-	return found;
+	return found != NULL ? container_find_run(tasks.items, tasks.n_items,
+						  container_first_task_id(found))
+			     : NULL;
 }
 
 /* A name such as "web.1.TASK_ID" ends with the task's ID, and that of a one-off with a short ID. */
@@ -133,7 +150,9 @@ static const Pb__Task *find_task(struct request *r, const char *ref)
 
 	if (strpbrk(ref, ":/") != NULL || !await_is_manager(r)) /* `docker inspect IMAGE` */
 		return NULL;
-	if (container_id_parse(ref, &task_id) || (dot != NULL && sw_id_parse(dot + 1, &task_id)))
+	if (container_id_parse(ref, &task_id))
+		return find_task_by_long_id(r, task_id);
+	if (dot != NULL && sw_id_parse(dot + 1, &task_id))
 		return await_object(r, PB__KIND__KIND_TASK, sw_id_format(task_id).text);
 	if (is_short_container_id(ref))
 		return find_task_by_short_id(r, ref);

@@ -4,6 +4,7 @@
 #include "base/ordered_map.h"
 #include "cli/client/watch.h"
 #include "cli/docker/remote.h"
+#include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/task_state.h"
 
@@ -12,7 +13,9 @@ enum { RETRY_MS = 250 };
 /* What the listeners have been told about a container. */
 struct announced {
 	Pb__Event *event; /* the last one; its name and labels outlive the service */
+	uint64_t task_id; /* of its present run */
 	bool is_running;
+	bool has_started; /* in that task */
 	uint32_t restarts;
 	Pb__TaskHealth health;
 };
@@ -25,7 +28,7 @@ struct remote_events {
 	struct sw_timer retry_timer;
 	struct sw_refcount refcount;
 	struct watch watch;
-	struct ordered_map announced; /* by task ID */
+	struct ordered_map announced; /* by the ID of the container's first task */
 	bool has_begun;               /* a stream has sent its whole snapshot */
 };
 
@@ -68,46 +71,63 @@ static void emit_die(struct remote_events *w, const struct announced *a, const P
 
 static void announce_state(struct remote_events *w, const Pb__Container *c)
 {
-	struct ordered_map_key key = ordered_map_id_key(c->assignment->task->id);
+	const Pb__Task *t = c->assignment->task;
+	struct ordered_map_key key = ordered_map_id_key(container_first_task_id(t));
 	struct announced *a = ordered_map_get(&w->announced, key), before = {0};
 
 	if (a == NULL)
 		ordered_map_set(&w->announced, key, a = sw_new(struct announced));
 	before = *a;
-	*a = (struct announced){container_event_new(c, sw_wall_ms()),
-				c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING,
-				c->status->restarts, c->status->health};
-	bool is_same_run = before.is_running && a->is_running && before.restarts == a->restarts;
+	*a = (struct announced){.event = container_event_new(c, sw_wall_ms()),
+				.task_id = t->id,
+				.is_running = c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING,
+				.restarts = c->status->restarts,
+				.health = c->status->health};
+	bool had_started = before.task_id == t->id && before.has_started;
+	bool is_same_run =
+		had_started && before.is_running && a->is_running && before.restarts == a->restarts;
+	/* The managers may hear of a short run only when it is over. */
+	bool is_unseen_run = !had_started && task_has_ended(t) && task_has_run(t);
 
+	a->has_started = had_started || a->is_running || is_unseen_run;
 	if (before.event == NULL)
 		emit(w, NULL, a->event, "create");
 	if (before.is_running && !is_same_run)
 		emit_die(w, a, c);
-	if (a->is_running && !is_same_run)
+	if ((a->is_running && !is_same_run) || is_unseen_run)
 		emit(w, NULL, a->event, "start");
+	if (is_unseen_run)
+		emit_die(w, a, c);
 	if (a->is_running && (!is_same_run || a->health != before.health))
 		emit_health(w, NULL, a);
 	msg_cleanup(&before.event);
 }
 
-static void announce_task(struct remote_events *w, uint64_t task_id)
+static void announce_task(struct remote_events *w, const Pb__Task *t)
 {
-	const Pb__Task *t = ordered_map_get(&w->watch.tasks, ordered_map_id_key(task_id));
+	const struct announced *a =
+		ordered_map_get(&w->announced, ordered_map_id_key(container_first_task_id(t)));
+	const Pb__Task *present =
+		a != NULL ? ordered_map_get(&w->watch.tasks, ordered_map_id_key(a->task_id)) : NULL;
 	struct remote_container c;
-	struct announced *a;
 
-	if (t != NULL) {
-		if (remote_container_init_listed(
-			    &c,
-			    ordered_map_get(&w->watch.services, ordered_map_id_key(t->service_id)),
-			    ordered_map_get(&w->watch.revisions,
-					    ordered_map_id_key(t->revision_id)),
-			    t, w->own_node_id))
-			announce_state(w, &c.info);
+	if (present != NULL && present->id != t->id && !container_task_stands_before(t, present))
 		return;
-	}
-	if ((a = ordered_map_remove(&w->announced, ordered_map_id_key(task_id))) == NULL)
+	if (remote_container_init_listed(
+		    &c, ordered_map_get(&w->watch.services, ordered_map_id_key(t->service_id)),
+		    ordered_map_get(&w->watch.revisions, ordered_map_id_key(t->revision_id)), t,
+		    w->own_node_id))
+		announce_state(w, &c.info);
+}
+
+static void announce_removal(struct remote_events *w, const Pb__Task *t)
+{
+	struct ordered_map_key key = ordered_map_id_key(container_first_task_id(t));
+	struct announced *a = ordered_map_get(&w->announced, key);
+
+	if (a == NULL || a->task_id != t->id)
 		return;
+	ordered_map_remove(&w->announced, key);
 	a->event->created_ms = sw_wall_ms();
 	if (a->is_running)
 		emit_die(w, a, NULL);
@@ -121,7 +141,8 @@ static void catch_up(struct remote_events *w, struct remote_listener *l)
 	struct ordered_map_iter it = ordered_map_begin(&w->announced);
 
 	for (struct announced *a; l->since_ms != 0 && (a = ordered_map_next(&it)) != NULL;) {
-		const Pb__Task *t = ordered_map_get(&w->watch.tasks, it.key);
+		const Pb__Task *t =
+			ordered_map_get(&w->watch.tasks, ordered_map_id_key(a->task_id));
 
 		if (!a->is_running || t == NULL || t->updated_ms < l->since_ms)
 			continue;
@@ -135,10 +156,10 @@ static void catch_up(struct remote_events *w, struct remote_listener *l)
 static void announce_snapshot(struct watch *watch)
 {
 	struct remote_events *w = container_of(watch, struct remote_events, watch);
+	struct ordered_map_iter it = ordered_map_begin(&watch->tasks);
 
-	for (struct ordered_map_iter it = ordered_map_begin(&watch->tasks);
-	     ordered_map_next(&it) != NULL;)
-		announce_task(w, it.key.first);
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
+		announce_task(w, t);
 	if (w->has_begun)
 		return;
 	w->has_begun = true;
@@ -151,9 +172,12 @@ static void announce_snapshot(struct watch *watch)
 /* A snapshot's tasks may come before their revisions, so they are announced at its end. */
 static void watch_on_change(struct watch *watch, Pb__Kind kind, const void *old, const void *new)
 {
-	if (kind == PB__KIND__KIND_TASK && (watch->is_complete || new == NULL))
-		announce_task(container_of(watch, struct remote_events, watch),
-			      ((const Pb__Task *)(new != NULL ? new : old))->id);
+	struct remote_events *w = container_of(watch, struct remote_events, watch);
+
+	if (kind == PB__KIND__KIND_TASK && new == NULL)
+		announce_removal(w, old);
+	else if (kind == PB__KIND__KIND_TASK && watch->is_complete)
+		announce_task(w, new);
 }
 
 static void watch_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

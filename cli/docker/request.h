@@ -193,6 +193,11 @@ void request_poll_for(struct request *r, const char *awaited);
  * objects. The list is empty if the request is waiting or has failed.
  */
 struct object_list await_list(struct request *r, Pb__Kind kind, uint64_t service_id);
+/**
+ * Returns the tasks that are runs of one container, and perhaps others. `service_id` is theirs, or 0
+ * if it is unknown.
+ */
+struct object_list await_runs(struct request *r, uint64_t service_id, uint64_t first_task_id);
 const void *await_object(struct request *r, Pb__Kind kind, const char *ref);
 const Pb__ClusterReply *await_cluster(struct request *r);
 /** Asks the agent about this node. `with_description` adds details such as its platform. */

@@ -12,7 +12,9 @@
 #include "cli/docker/find.h"
 #include "cli/output/output.h"
 #include "proto/compose_container.h"
+#include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/format_features.h"
 #include "proto/volume_name.h"
 
 /* ---- start and stop ---- */
@@ -38,6 +40,96 @@ static int64_t requested_grace_ms(struct request *r)
 	return *request_param(r, "t") == 0 ? -1 : 1000 * (grace_s >= 0 ? grace_s : INT32_MAX);
 }
 
+static bool is_start(Pb__ContainerAction action)
+{
+	return action == PB__CONTAINER_ACTION__ACTION_START ||
+	       action == PB__CONTAINER_ACTION__ACTION_RESTART;
+}
+
+/* Returns the task that has taken the place of `t`, once its node has tried to start it. */
+static const Pb__Task *find_successor(const struct object_list *tasks, const Pb__Task *t)
+{
+	const Pb__Task *found = t;
+
+	for (size_t i = 0; i < tasks->n_items; i++) {
+		const Pb__Task *other = (const Pb__Task *)tasks->items[i];
+
+		if (other->slot == t->slot && (t->slot != 0 || other->node_id == t->node_id) &&
+		    other->created_ms > found->created_ms)
+			found = other;
+	}
+	bool has_begun = found->state >= PB__TASK_STATE__TASK_STARTING || task_is_stopped(found);
+
+	return found != t && has_begun ? found : NULL;
+}
+
+/*
+ * A client that knows the container by its ID would go on to ask about the old one, and take the
+ * last run's exit code for this one's. Before format 0.6, every such start makes a new container.
+ */
+static void require_same_container(struct request *r, const Pb__Task *t, const Pb__Task *successor)
+{
+	if (container_first_task_id(successor) == container_first_task_id(t) ||
+	    !container_id_has_prefix(container_first_task_id(t), r->name_from_url))
+		return;
+	const Pb__ClusterReply *reply = await_cluster(r);
+
+	if (reply != NULL &&
+	    format_has(format_version_of_cluster(reply->cluster), FEATURE_LASTING_IDS))
+		sw_fail(&r->err, SW_EPRECOND,
+			"container %.12s was recreated, because its service has changed or its "
+			"node "
+			"can't run it: %.12s has been started instead",
+			container_id_of(t).text, container_id_of(successor).text);
+}
+
+#define AWAITED_RUN "the managers to start the container again, but the request stands"
+
+/* Returns true if the next run is on this node, and has this container's ID. */
+static bool await_successor(struct request *r, const Pb__Task *t)
+{
+	struct object_list tasks = await_list(r, PB__KIND__KIND_TASK, t->service_id);
+	const Pb__Task *successor = find_successor(&tasks, t);
+
+	if (!request_can_continue(r))
+		return false;
+	if (successor == NULL) {
+		request_poll_for(r, AWAITED_RUN);
+		return false;
+	}
+	if (task_has_ended(successor) && !task_has_run(successor)) {
+		report_container_failure(r, successor->message);
+		return false;
+	}
+	require_same_container(r, t, successor);
+	return container_first_task_id(successor) == container_first_task_id(t);
+}
+
+/*
+ * The agent can only ask the managers for the next run of a project's container that has ended. A
+ * worker can't see a successor on another node, so its wait for that one times out.
+ */
+static void await_next_run(struct request *r, const Pb__Container *c)
+{
+	const Pb__Task *t = c->assignment->task;
+
+	if (await_is_manager(r) && !await_successor(r, t))
+		return;
+	if (!format_has(c->assignment->format_version, FEATURE_LASTING_IDS))
+		return;
+	const Pb__Container *next = find_local_container_named(r, container_id_of(t).text);
+
+	if (next == NULL)
+		return;
+	bool is_settled = next->started_ms != 0 || next->status->stopped ||
+			  !task_state_info(next->status->state)->live;
+
+	if (next->assignment->task->id == t->id || !is_settled)
+		request_poll_for(r, AWAITED_RUN);
+	else if (next->started_ms == 0 && task_state_info(next->status->state)->failed)
+		report_container_failure(r, next->status->message);
+}
+
 static void ask_agent(struct request *r, const Pb__Container *c, Pb__ContainerAction action)
 {
 	Pb__ContainerActionRequest req = make_action_request(c, action);
@@ -47,6 +139,9 @@ static void ask_agent(struct request *r, const Pb__Container *c, Pb__ContainerAc
 	await_rpc_with_timeout(r, METHOD_ContainerAction, &req, 0 /* no timeout */);
 	if (r->err.code == SW_EPRECOND)
 		report_container_failure(r, r->err.msg);
+	if (request_can_continue(r) && is_start(action) && is_compose_container(c->assignment) &&
+	    !task_state_info(c->status->state)->live)
+		await_next_run(r, c);
 	/* SW_EEXIST means that the container is already in the requested state. */
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
@@ -80,23 +175,39 @@ static void ask_managers(struct request *r, const Pb__Container *c, Pb__TaskActi
 		    0 &&
 	    !is_done)
 		request_poll_for(r, "the container's node, but the request stands");
+	if (!request_can_continue(r)) /* a poll has freed the list */
+		return;
+	const Pb__Task *same = cli_find_by_id(&tasks, t->id);
+	const Pb__Task *successor = find_successor(&tasks, t);
+	bool was_replaced = successor != NULL && task_has_start_request(reply->tasks[0]) &&
+			    (same == NULL || task_has_start_request(same));
+
+	if (was_replaced)
+		require_same_container(r, t, successor);
 	reply_empty(r, 204);
 }
 
 /* The agent would wait for the other container, as it does for a service's sidecar. */
 static void require_network_owner(struct request *r, const Pb__Container *c)
 {
-	const Pb__Container *owner;
+	const Pb__TaskSpec *spec = c->revision->task;
+	const Pb__Task *t = c->assignment->task;
+	struct container_id anchor_id =
+		container_id(t->n_anchor_task_ids > 0 ? t->anchor_task_ids[0] : 0);
 
-	if (c->revision->task->standalone == NULL || c->assignment->task->n_anchor_task_ids == 0)
+	if (!spec_has_network_owner(spec))
 		return;
-	owner = find_local_container_named(
-		r, container_id(c->assignment->task->anchor_task_ids[0]).text);
-	if (r->err.code == SW_ENOTFOUND ||
-	    (owner != NULL && owner->state != PB__CONTAINER_STATE__CONTAINER_RUNNING))
+	const char *ref = spec->n_anchors > 0 ? anchor_id.text : spec->standalone->network_owner;
+	const Pb__Container *owner = find_local_container_named(r, ref);
+
+	if (r->err.code == SW_ENOTFOUND)
+		sw_wrap(&r->err, "joining network namespace of container");
+	else if (owner != NULL && owner->revision->task->standalone == NULL)
+		refuse_network_of_service(r, ref);
+	else if (owner != NULL && owner->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot join network namespace of a non running container: %s",
-			c->revision->task->anchors[0]->service);
+			owner->revision->task->standalone->name);
 }
 
 /* Keeps what take_back_stop needs. The handler may run several times, and the last one counts. */
@@ -128,8 +239,7 @@ static void change_state(struct request *r, Pb__ContainerAction action,
 	}
 	if (require_local(r, &found) == NULL)
 		return;
-	if (action == PB__CONTAINER_ACTION__ACTION_START ||
-	    action == PB__CONTAINER_ACTION__ACTION_RESTART)
+	if (is_start(action))
 		require_network_owner(r, found.info);
 	ask_agent(r, found.info, action);
 }
@@ -179,50 +289,6 @@ void containers_resize(struct request *r)
 	req.size = &size;
 	await_rpc(r, METHOD_ContainerAction, &req);
 	reply_empty(r, 200);
-}
-
-/* ---- wait ---- */
-
-/*
- * The agent's first message confirms that the agent has begun to wait. Only then do we send the
- * response headers. Clients wait for the headers before they start the container, so even an
- * immediate exit is reported.
- */
-static void wait_call_on_message(struct request *r, const ProtobufCMessage *m)
-{
-	const Pb__ContainerActionReply *reply = (const Pb__ContainerActionReply *)m;
-
-	reply_begin(r, REPLY_JSON);
-	if (reply->done)
-		reply_line(r, json_pack("{si}", "StatusCode", reply->exit_code));
-}
-
-static void wait_call_on_end(struct request *r, const struct sw_error *status)
-{
-	if (r->reply_format != REPLY_NOT_STARTED && status->code != 0)
-		reply_line(r, json_pack("{sis{so}}", "StatusCode", -1, "Error", "Message",
-					sanitized_json_string(status->msg)));
-	reply_end(r, r->reply_format == REPLY_NOT_STARTED ? status : NULL);
-}
-
-void containers_wait(struct request *r)
-{
-	static const struct request_callbacks callbacks = {.on_message = wait_call_on_message,
-							   .on_end = wait_call_on_end};
-	Pb__ContainerActionRequest req = make_action_request(
-		find_local_container(r), PB__CONTAINER_ACTION__ACTION_WAIT_NOT_RUNNING);
-	const char *condition = request_param(r, "condition");
-
-	if (sw_streq(condition, "next-exit"))
-		req.action = PB__CONTAINER_ACTION__ACTION_WAIT_NEXT_EXIT;
-	else if (sw_streq(condition, "removed"))
-		req.action = PB__CONTAINER_ACTION__ACTION_WAIT_REMOVED;
-	else if (*condition != 0 && !sw_streq(condition, "not-running"))
-		sw_fail(&r->err, SW_EINVAL,
-			"invalid condition \"%.40s\": expected not-running, next-exit or removed",
-			condition);
-	if (request_can_continue(r))
-		stream_open(r, &callbacks, METHOD_ContainerAction, &req);
 }
 
 /* ---- remove ---- */

@@ -130,7 +130,7 @@ static struct stats_state *await_state(struct request *r)
 	state->task_id = found.location.task_id;
 	state->node_id = found.location.node_id;
 	state->is_local = found.is_local;
-	state->id = container_id(found.location.task_id);
+	state->id = container_id_of(found.info->assignment->task);
 	memcpy(state->name, name, strlen(name) + 1);
 	request_free_answers(r);
 	return state;

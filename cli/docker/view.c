@@ -92,6 +92,7 @@ static void add_remote_containers(struct request *r, struct container_list *list
 	}
 	list->items[n] = NULL;
 	qsort(list->items, n, sizeof(Pb__Container *), container_compare_newest_first);
+	container_drop_other_runs(list->items);
 }
 
 static void drop_replaced_containers(struct container_list *list)

@@ -269,9 +269,9 @@ static json_t *describe_container(const Pb__Container *c, const json_t *image,
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_object();
 
-	set_json_text_at_path(j, "Id", container_id(c->assignment->task->id).text);
+	set_json_text_at_path(j, "Id", container_id_of(c->assignment->task).text);
 	set_json_at_path(j, "Name", json_sprintf("/%s", name));
-	set_json_at_path(j, "Created", time_to_json(c->assignment->task->created_ms));
+	set_json_at_path(j, "Created", time_to_json(container_created_ms(c->assignment->task)));
 	set_json_at_path(j, "State", state_json(c, json_context));
 	set_json_text_at_path(j, "Image", c->image_id);
 	set_json_at_path(j, "RestartCount", json_integer(c->status->restarts));
@@ -393,7 +393,8 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 				 json_incref(json_at_path(full_json, copied_fields[i][1])));
 	set_json_at_path(j, "Names", json_pack("[s]", json_text_at_path(full_json, "Name")));
 	set_json_at_path(j, "Command", command_text(full_json));
-	set_json_at_path(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
+	set_json_at_path(j, "Created",
+			 json_integer(container_created_ms(c->assignment->task) / 1000));
 	set_json_at_path(j, "Ports",
 			 port_summaries_json(json_at_path(full_json, "NetworkSettings.Ports")));
 	set_json_at_path(j, "Status", status_text(c, now_ms));

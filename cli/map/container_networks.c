@@ -151,7 +151,7 @@ static void write_names(json_t *j, const Pb__NetworkAttachment *attachment, cons
 {
 	sw_autofree char *name = container_name(c);
 	sw_autofree char *short_id =
-		sw_asprintf("%.12s", container_id(c->assignment->task->id).text);
+		sw_asprintf("%.12s", container_id_of(c->assignment->task).text);
 	sw_autojson json_t *aliases = json_array(), *dns_names = json_array();
 
 	if (is_compose_container(c->assignment))
@@ -203,7 +203,7 @@ static json_t *networks_json(const Pb__Container *c, const struct docker_json_co
 	const char *mode = *spec->network_mode != 0 ? spec->network_mode : "bridge";
 	json_t *j = json_object();
 
-	if (spec->standalone != NULL && spec->n_anchors > 0) /* --network container:NAME */
+	if (spec_has_network_owner(spec))
 		return j;
 	for (size_t i = 0; i < spec->n_networks; i++)
 		json_object_set_new(j, spec->networks[i]->name,
@@ -264,7 +264,7 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 					 json_integer_value(json_at_path(endpoint, "IPPrefixLen")))
 			  : json_string("");
 	set_json_at_path(json_at_path(network, "Containers"),
-			 container_id(c->assignment->task->id).text,
+			 container_id_of(c->assignment->task).text,
 			 json_pack("{sssssssoss}", "Name", name, "EndpointID",
 				   json_text_at_path(endpoint, "EndpointID"), "MacAddress",
 				   json_text_at_path(endpoint, "MacAddress"), "IPv4Address",

@@ -369,7 +369,7 @@ static void write_status(json_t *j, const Pb__Task *t,
 		set_json_text_at_path(j, "Status.Err", has_error ? t->message : "");
 	if (t->node_id != 0)
 		set_json_at_path(j, "Status.ContainerStatus",
-				 json_pack("{sssIsi}", "ContainerID", container_id(t->id).text,
+				 json_pack("{sssIsi}", "ContainerID", container_id_of(t).text,
 					   "PID", (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
 		write_null_or_omit(j, "Status.ContainerStatus", json_context);

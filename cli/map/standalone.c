@@ -368,7 +368,7 @@ static int read_networks(const json_t *json, const struct docker_create_context 
 	json_t *endpoints = json_at_path(json, "NetworkingConfig.EndpointsConfig"), *settings;
 	const char *name, *mode = json_text_at_path(json, "HostConfig.NetworkMode");
 
-	/* For a shared namespace, the caller adds the other container as an anchor. */
+	/* For a shared namespace, the caller names the other container. */
 	if (sw_skip_prefix(mode, "container:") != NULL) {
 		msg_set_str(&s->task->network_mode, "none");
 		return 0;

@@ -80,7 +80,8 @@ static bool read_task(const char *word, const struct task_label *label, const st
 	if ((is_container_id || is_container_name) && (p->forms & FORM_CONTAINER) != 0) {
 		ret->text = sw_strdup(word);
 	} else if (is_container_id) {
-		ret->text = sw_strdup(sw_id_format(id).text);
+		ret->text = sw_strdup(word);
+		ret->needs_task = true; /* the container's present run */
 	} else if (label->id != NULL) {
 		ret->text = sw_strdup(label->id);
 	} else if (one_off_container_id(word) != NULL) {

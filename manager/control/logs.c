@@ -596,6 +596,10 @@ static void source_open_stream(struct source *src)
 		request.task_ids = &r->task_id;
 		request.n_task_ids = 1;
 	}
+	const Pb__Task *named = store_task(r->control->env.store, r->task_id);
+
+	if (named != NULL && r->request->whole_container)
+		request.first_task_id = named->first_task_id;
 	sw_autofree uint64_t *service_ids =
 		sw_new_n(uint64_t, store_count(r->control->env.store, PB__KIND__KIND_SERVICE) + 1);
 

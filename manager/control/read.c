@@ -10,6 +10,7 @@
 #include "manager/control/visible.h"
 #include "manager/leader/upgrade.h"
 #include "manager/store/selection.h"
+#include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
@@ -172,6 +173,9 @@ static bool matches_own_fields(const Pb__ListRequest *r, const struct store_obje
 		service_id = object->id;
 		break;
 	case PB__KIND__KIND_TASK:
+		if (r->first_task_id != 0 &&
+		    r->first_task_id != container_first_task_id((const Pb__Task *)object))
+			return false;
 		service_id = ((const Pb__Task *)object)->service_id;
 		node_id = ((const Pb__Task *)object)->node_id;
 		break;

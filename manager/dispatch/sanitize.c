@@ -34,6 +34,8 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 	copy.last_exit = last_exit;
 	copy.notice = notice;
 	copy.request_error = request_error;
+	if (t == NULL || copy.n_host_ports != t->n_host_ports)
+		copy.n_host_ports = 0;
 	if (copy.data != NULL) {
 		data = *copy.data;
 		if (data.n_unbound_mounts > UNBOUND_MOUNTS_MAX)

@@ -83,7 +83,7 @@ static void add_inherited_hostname(Pb__Endpoint *e, const Pb__Task *t)
 	sw_autofree char *name = sw_asprintf("%.12s", container_id(t->named_after_id).text);
 
 	msg_set_str(&e->hostname, name);
-	msg_add(&e->aliases, &e->n_aliases, sw_asprintf("%.12s", container_id(t->id).text));
+	msg_add(&e->aliases, &e->n_aliases, sw_asprintf("%.12s", container_id_of(t).text));
 }
 
 static bool has_service_name(const Pb__Endpoint *e, const char *name)

@@ -13,6 +13,7 @@
 #include "proto/format_features.h"
 #include "proto/grace_period.h"
 #include "proto/msg.h"
+#include "proto/ports.h"
 
 struct report { /* either `status` or `description` is set */
 	uint64_t node_id;
@@ -288,6 +289,24 @@ static void apply_hostname(struct store_tx *tx, const Pb__Task *old, const Pb__T
 	t->named_after_id = s->named_after_id;
 }
 
+/* A node can only replace a port that the managers have chosen, and only with another such port. */
+static void apply_host_ports(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
+{
+	if (s->n_host_ports != old->n_host_ports ||
+	    !store_has_feature(store_tx_get_store(tx), FEATURE_REPLACED_PORTS))
+		return;
+	for (size_t i = 0; i < s->n_host_ports; i++) {
+		uint32_t port = s->host_ports[i];
+		bool is_ephemeral = port >= EPHEMERAL_PORT_FIRST && port <= EPHEMERAL_PORT_LAST;
+
+		if (old->host_ports[i] == 0 || old->host_ports[i] == port || !is_ephemeral)
+			continue;
+		Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
+
+		t->host_ports[i] = port;
+	}
+}
+
 static void apply_message(const struct store_tx *tx, Pb__Task *t, const Pb__TaskStatus *s)
 {
 	task_set_message(tx, t, s->reason, s->message);
@@ -321,6 +340,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	apply_memory_kill(tx, old, s);
 	apply_grace_kill(tx, old, s);
 	apply_hostname(tx, old, s);
+	apply_host_ports(tx, old, s);
 	if (s->state < old->state)
 		return;
 	copies_record_status(tx, old, s);

@@ -87,6 +87,10 @@ static void trim_slot(struct service_view *v, const struct slot *s, int64_t n_to
 	if (n_to_keep == 0 && v->service->spec->n_depends_on > 0 &&
 	    s->tasks[s->n_tasks - 1]->desired == PB__TASK_STATE__TASK_READY)
 		n_to_keep = 1;
+	/* The next run of a project's container takes its ID and files from the last one. */
+	if (n_to_keep == 0 && spec_follows_compose(v->service->spec) &&
+	    s->tasks[s->n_tasks - 1]->state < PB__TASK_STATE__TASK_STARTING)
+		n_to_keep = 1;
 	for (size_t i = 0; i < s->n_tasks; i++)
 		n_history += counts_as_history(s->tasks[i]) && s->tasks[i] != spared;
 	for (size_t i = 0; i < s->n_tasks; i++) {

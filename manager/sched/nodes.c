@@ -12,7 +12,6 @@
 #include "proto/volume_group.h"
 
 /* Linux's ephemeral port range, from which Docker also chooses host ports. */
-enum { EPHEMERAL_PORT_FIRST = 32768, EPHEMERAL_PORT_LAST = 60999 };
 
 /* Adjusts a count in a map whose values are integers cast to pointers. Zeros are not stored. */
 static void adjust_count(struct ordered_map *m, struct ordered_map_key key, int64_t delta)
@@ -300,6 +299,14 @@ static bool is_waiting(const Pb__Task *t)
 	       t->desired <= PB__TASK_STATE__TASK_RUNNING;
 }
 
+static bool has_same_host_ports(const Pb__Task *a, const Pb__Task *b)
+{
+	for (size_t i = 0; i < a->n_host_ports && i < b->n_host_ports; i++)
+		if (a->host_ports[i] != b->host_ports[i])
+			return false;
+	return a->n_host_ports == b->n_host_ports;
+}
+
 /*
  * Revisions are immutable and outlive their tasks, so a task releases exactly the resources that it
  * reserved.
@@ -310,8 +317,9 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 	bool is_holding = after != NULL && task_holds_resources(after);
 
 	update_family_count(s, before, after);
-	if (was_holding && (!is_holding || before->node_id != after->node_id ||
-			    before->revision_id != after->revision_id)) {
+	if (was_holding &&
+	    (!is_holding || before->node_id != after->node_id ||
+	     before->revision_id != after->revision_id || !has_same_host_ports(before, after))) {
 		account_for_committed_task(s, before, -1);
 		s->must_retry_waiting_tasks = true;
 		was_holding = false;

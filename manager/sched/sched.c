@@ -167,7 +167,8 @@ static void tree_heapify(struct branch *b)
 /* ---- one group ---- */
 
 struct pass {
-	struct ordered_map returns; /* returns_find, for the group that is being placed */
+	struct ordered_map returns;    /* returns_find, for the group that is being placed */
+	struct ordered_map containers; /* returns_find_containers, likewise */
 	struct sched *sched;
 	struct store_tx *tx;
 	Pb__Task **placed; /* the tasks are owned by the transaction */
@@ -309,6 +310,7 @@ static void assign_task(struct pass *p, const struct task_group *g, struct node_
 			Pb__Task *t)
 {
 	sched_choose_ports(n, g->revision, t);
+	returns_continue_container(p->tx, &p->containers, t);
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->state_ms = store_tx_now(p->tx);
 	task_set_message(p->tx, t, PB__TASK_REASON__REASON_OTHER, "");
@@ -564,6 +566,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		companions = companions_find(p->tx, g.service, g.revision->task, first);
 	colocate = companions_need_one_node(&companions);
 	p->returns = returns_find(p->tx, g.service);
+	p->containers = returns_find_containers(p->tx, g.service);
 	n = drop_tasks_that_leave_room(p, &g, ids, n);
 	n = place_pinned_tasks(p, &g, ids, n, colocate || may_keep_data(&companions));
 	for (size_t i = 0; i < n; i++) {
@@ -606,6 +609,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 	if (root != NULL)
 		branch_free(root);
 	ordered_map_fini(&p->returns);
+	ordered_map_fini(&p->containers);
 	task_group_fini(&g);
 }
 

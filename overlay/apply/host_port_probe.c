@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "overlay/kernel/listeners.h"
+#include "proto/ports.h"
 
 #include <errno.h>
 #include <string.h>
@@ -61,7 +62,8 @@ static int probe_port(const struct nat_host_port *p, enum addr_family f, struct 
 		return 0;
 	if (errno == EADDRINUSE)
 		return sw_fail(err, SW_EEXIST,
-			       "host port %u/%s is in use by another program on this node; free it "
+			       BUSY_PORT_PREFIX
+			       "%u/%s is in use by another program on this node; free it "
 			       "or publish a different port",
 			       p->published, protocols[p->protocol].name);
 	return sw_fail_sys(err, errno, "can't bind host port %u/%s", p->published,

@@ -42,7 +42,8 @@ static json_t *describe(const struct rt_spec *spec, const char *image_id)
 	const char *image_digits = sw_skip_prefix(image_id, "sha256:") ?: image_id;
 	uint64_t task_id = 0;
 
-	(void)sw_id_parse(spec->id, &task_id);
+	if (spec->long_id == NULL || !container_id_parse(spec->long_id, &task_id))
+		(void)sw_id_parse(spec->id, &task_id);
 	return json_pack("{s:o, s:s, s:s, s:o, s:s, s:s, s:s}", "ID",
 			 json_sprintf("%.12s", container_id(task_id).text), "FullID",
 			 container_id(task_id).text, "Name", name_of(spec), "ImageID",

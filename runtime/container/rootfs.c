@@ -9,6 +9,7 @@
 
 #include "base/buf.h"
 #include "base/fs.h"
+#include "base/id.h"
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/overlayfs.h"
@@ -125,9 +126,14 @@ static int resolve_user(const struct rt_bundle_args *args, struct rt_user *u, st
 {
 	const Pb__ContainerSpec *c = args->spec->task->container;
 	const char *user = *c->user != 0 ? c->user : args->image->config.user;
+	int rc = rt_layers_resolve_user(args->image->layer_dirs, user, c->group_add, c->n_group_add,
+					u, err);
 
-	return rt_layers_resolve_user(args->image->layer_dirs, user, c->group_add, c->n_group_add,
-				      u, err);
+	if (rc == 0 || !args->spec->files_only)
+		return rc;
+	/* As in Docker, an unknown user fails the start, and not the creation. */
+	rt_user_fini(u);
+	return rt_layers_resolve_user(args->image->layer_dirs, "0", NULL, 0, u, err);
 }
 
 /*
@@ -691,13 +697,27 @@ static int write_secret_bundle(const struct rt_bundle_args *args, struct rt_conf
 	return rc;
 }
 
+/*
+ * The runs of a project's container share a long ID. They must not share a cgroup, because the
+ * removal of an earlier run kills whatever is in its cgroup.
+ */
+static char *cgroup_of(const struct rt_bundle_args *args)
+{
+	const struct rt_spec *spec = args->spec;
+	uint64_t task_id;
+
+	if (spec->long_id != NULL && sw_id_parse(spec->id, &task_id) &&
+	    !container_id_has_prefix(task_id, spec->long_id))
+		return sw_asprintf("%s/%s-%s", args->cgroup_parent, spec->long_id, spec->id);
+	return sw_asprintf("%s/%s", args->cgroup_parent, spec->long_id ?: spec->id);
+}
+
 static int write_runtime_config(const struct rt_bundle_args *args, const char *etc_dir,
 				const char *hostname, const struct binds *binds,
 				struct rt_user *user, struct sw_error *err)
 {
 	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", args->dir);
-	sw_autofree char *cgroup =
-		sw_asprintf("%s/%s", args->cgroup_parent, args->spec->long_id ?: args->spec->id);
+	sw_autofree char *cgroup = cgroup_of(args);
 	sw_autofree char *json = NULL;
 	struct rt_config_input input = {.id = args->spec->id,
 					.hostname = hostname,
