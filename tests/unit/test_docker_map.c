@@ -362,6 +362,62 @@ static void inspect_returns_every_field_of_a_container_as_it_was_written(void **
 	assert_json(inspected, "HostConfig.Binds", "['/a:/b:ro']");
 }
 
+static Pb__Container *create_container(const json_t *request, json_t *warnings)
+{
+	Pb__Container *c = msg_text_read(&pb__container__descriptor,
+					 "status { } assignment { task { id: 1 } } revision { }");
+	sw_automsg Pb__ServiceSpec *spec = NULL;
+
+	assert_int_equal(docker_parse_container(
+				 request,
+				 &(struct docker_create_context){"w", NULL, 1, warnings, true},
+				 &spec, &err),
+			 0);
+	c->revision->task = take_ptr(&spec->task);
+	return c;
+}
+
+/* An image updater does this. */
+static void a_copy_of_what_inspect_says_draws_no_warning(void **state)
+{
+	sw_autojson json_t *request = parse_json("{'Image':'i','HostConfig':{'Memory':8000000}}"),
+			   *warnings = json_array();
+	sw_automsg Pb__Container *c = create_container(request, warnings);
+	sw_autojson json_t *inspected = docker_container_json(c, NULL, &empty_context);
+	json_t *copy = json_object_get(inspected, "Config");
+
+	(void)state;
+	json_object_set(copy, "HostConfig", json_object_get(inspected, "HostConfig"));
+	json_object_set_new(copy, "NetworkingConfig",
+			    json_pack("{sO}", "EndpointsConfig",
+				      json_at_path(inspected, "NetworkSettings.Networks")));
+	msg_free(&create_container(copy, warnings)->base);
+	assert_int_equal(json_array_size(warnings), 0);
+	json_array_remove(json_at_path(copy, "HostConfig.MaskedPaths"), 0);
+	msg_free(&create_container(copy, warnings)->base);
+	assert_string_equal(json_string_value(json_array_get(warnings, 0)),
+			    "MaskedPaths is not supported, and has no effect");
+}
+
+static void settings_without_effect_are_read_back(void **state)
+{
+	sw_autojson json_t *request = parse_json(
+				   "{'Image':'i','HostConfig':{'DeviceCgroupRules':['c 1:3 r']},"
+				   "'NetworkingConfig':{'EndpointsConfig':{'n':{'MacAddress':'02:"
+				   "00:00:00:00:07'}}}}"),
+			   *warnings = json_array();
+	sw_automsg Pb__Container *c = create_container(request, warnings);
+	Pb__ContainerSpec *spec = c->revision->task->container;
+
+	(void)state;
+	free(spec->device_cgroup_rules[--spec->n_device_cgroup_rules]); /* as without the grant */
+	sw_autojson json_t *inspected = docker_container_json(c, NULL, &empty_context);
+
+	assert_json(inspected, "HostConfig.DeviceCgroupRules", "['c 1:3 r']");
+	assert_string_equal(json_text_at_path(inspected, "NetworkSettings.Networks.n.MacAddress"),
+			    "02:00:00:00:00:07");
+}
+
 static void a_container_id_maps_back_to_its_task(void **state)
 {
 	struct container_id id = container_id(0x123);
@@ -728,6 +784,8 @@ int main(void)
 		cmocka_unit_test(tasks_are_converted_to_the_json_that_docker_clients_expect),
 		cmocka_unit_test(a_docker_run_request_becomes_a_service_pinned_to_this_node),
 		cmocka_unit_test(inspect_returns_every_field_of_a_container_as_it_was_written),
+		cmocka_unit_test(a_copy_of_what_inspect_says_draws_no_warning),
+		cmocka_unit_test(settings_without_effect_are_read_back),
 		cmocka_unit_test(a_container_id_maps_back_to_its_task),
 		cmocka_unit_test(secrets_are_redacted_for_the_read_only_socket),
 		cmocka_unit_test(a_container_name_has_at_most_253_characters),

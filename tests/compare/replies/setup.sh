@@ -24,12 +24,13 @@ push_reply_images() {
 	done
 }
 
-start_engine_for_replies() {
-	start_engine
+start_engine_for_replies() { # OPTION...
+	start_engine "$@"
 	if $is_recording; then
 		check "Docker is in swarm mode" docker swarm init --advertise-addr 192.168.77.1
 	else
-		export DOCKER_HOST=unix://$run_dir/n1/run/docker.sock COMPOSE="$(cat "$run_dir/bin")/swarmctl compose"
+		COMPOSE="$(cat "$run_dir/bin")/swarmctl compose"
+		export DOCKER_HOST=unix://$run_dir/n1/run/docker.sock
 	fi
 	check "the images are pushed" push_reply_images
 }
