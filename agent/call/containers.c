@@ -4,6 +4,7 @@
  */
 #include "agent/call/call.h"
 #include "agent/call/event_history.h"
+#include "agent/call/runs.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/process.h"
@@ -89,7 +90,7 @@ static bool find_by_full_id(const struct tasks *tasks, const char *id, Pb__Conta
 
 	if (!container_id_parse(id, &task_id) || !sw_streq(id, container_id(task_id).text))
 		return false;
-	return tasks_describe_present_run(tasks, task_id, /* except_id */ 0, ret) ||
+	return runs_describe_present(tasks, task_id, /* except_id */ 0, ret) ||
 	       tasks_describe(tasks, task_id, ret, &ignored) == 0;
 }
 

@@ -5,6 +5,7 @@
 #include "agent/call/event_history.h"
 
 #include "agent/call/call.h"
+#include "agent/call/runs.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/mem.h"
@@ -231,7 +232,7 @@ void event_history_add(struct event_history *history, uint64_t task_id, enum tas
 	/* A container is gone only when the last of its runs is. */
 	bool concerns_container =
 		event != TASK_EVENT_DESTROY ||
-		!tasks_describe_present_run(history->tasks, first_task_id, task_id, &other_run);
+		!runs_describe_present(history->tasks, first_task_id, task_id, &other_run);
 
 	if (event == TASK_EVENT_START)
 		event_history_add_network_changes(history, first_task_id, NULL, c.revision->task);

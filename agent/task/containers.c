@@ -140,32 +140,6 @@ int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *r
 	return 0;
 }
 
-bool tasks_describe_present_run(const struct tasks *tasks, uint64_t first_task_id,
-				uint64_t except_id, Pb__Container *ret)
-{
-	struct task *first = lookup_task(tasks, first_task_id, NULL);
-	bool is_found = false;
-	Pb__Container run;
-
-	/* Most containers need no search, so a client can afford to ask about each. */
-	if (first != NULL && first->assignment->task->first_task_id == 0 &&
-	    (!task_follows_compose(first) || (task_has_program(first) && first->id != except_id))) {
-		describe_container(first, ret);
-		return first->id != except_id;
-	}
-	for (struct task *t = tasks_next_task(tasks, 0); t != NULL;
-	     t = tasks_next_task(tasks, t->id)) {
-		if (container_first_task_id(t->assignment->task) != first_task_id ||
-		    t->id == except_id)
-			continue;
-		describe_container(t, &run);
-		if (!is_found || container_run_stands_before(&run, ret))
-			*ret = run;
-		is_found = true;
-	}
-	return is_found;
-}
-
 /* Returns the task's container if it is running or waiting to be started, or else NULL. */
 struct rt_container *tasks_get_created_or_running_container(const struct tasks *tasks,
 							    uint64_t task_id, struct sw_error *err)

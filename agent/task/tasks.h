@@ -164,12 +164,6 @@ void tasks_for_each_container(const struct tasks *tasks,
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret);
 int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
-/**
- * Like tasks_describe, for the task that is the present run of a container (proto/container.h). The
- * task `except_id` is passed over. Returns false if the container has no other task here.
- */
-bool tasks_describe_present_run(const struct tasks *tasks, uint64_t first_task_id,
-				uint64_t except_id, Pb__Container *ret);
 /** Returns this node's first network whose ID is greater than `after_id`, or NULL. */
 const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_id);
 /**

@@ -70,7 +70,7 @@ for gateway in $(docker_cli network inspect -f '{{(index .IPAM.Config 0).Gateway
 done
 check "a container shares its network" output_is hello docker_cli run --network container:e --name f busybox wget -qO- localhost
 check "the container is removed" docker_cli rm -f e
-check "the other one can't start without it" fails_with "non running container: e" docker_cli start f
+check "the other one can't start without it" fails_with "joining network namespace of container: No such container" docker_cli start f
 check "and can be removed" docker_cli rm f
 check "a network is not found in another scope" output_is 404 http_status "/networks/$long?scope=swarm"
 check "the start and the exit are events of the network" \

@@ -69,7 +69,8 @@ check_scheduled_run() { # ID NUMBER
 
 check_job() { # SERVICE
 	local id created
-	id=$(id_of "$1") created=$(field_of "$id" .Created)
+	id=$(id_of "$1")
+	created=$(field_of "$id" .Created)
 	check "its first run has succeeded" within 20 output_is "$id exited 0" state_of "$id"
 	check_scheduled_run "$id" 2
 	check "a wait for the next exit begins before the start" begin_wait "$id" next-exit
@@ -167,11 +168,13 @@ check "now it starts" within 10 output_is owner docker_cli start -a guest
 check "one that exists is named" docker_cli create --name second --network container:owner busybox hostname
 check "and then renamed" docker_cli rename owner other
 check "it is still found" output_is owner docker_cli start -a second
+check "it is removed" docker_cli rm -fv other
+check "and is not found any more" fails_with "joining network namespace of container: No such container" docker_cli start second
 check "a container that has never run" docker_cli create --name store -v /data busybox true
 check "lends its volumes" docker_cli run --rm --volumes-from store busybox touch /data/file
 check "a user is not looked up at the creation" docker_cli create --name nobody -u missing busybox true
 check "but at the start" fails_with missing docker_cli start nobody
-check "remove them" docker_cli rm -fv guest second other store nobody
+check "remove them" docker_cli rm -fv guest second store nobody
 
 echo "== any free port"
 hold_ports() { # PORT...: a program on n1 listens on them until the lab goes down

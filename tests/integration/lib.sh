@@ -233,6 +233,7 @@ list_containers() {
 			[ -d "$cgroup" ] || continue
 			# Use the recorded init pid if that process is in the cgroup, or else the first pid listed.
 			pid='' init_pid='' id=${task_ids[${cgroup##*/}]-${cgroup##*/}}
+			[[ ! $id =~ ^[0-9a-f]{64}- ]] || id=${id#*-} # a later run of a project's container
 			read -r init_pid 2>/dev/null <"$containers_dir/$id/pid"
 			while read -r member; do
 				if [ -z "$pid" ] || [ "$member" = "$init_pid" ]; then pid=$member; fi

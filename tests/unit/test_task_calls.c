@@ -61,6 +61,13 @@ int tasks_describe(const struct tasks *t, uint64_t task_id, Pb__Container *ret,
 						    : sw_fail(err, SW_ENOTFOUND, "no such task");
 }
 
+bool tasks_describe_next(const struct tasks *t, uint64_t after_id, Pb__Container *ret)
+{
+	(void)t;
+	*ret = *container;
+	return after_id < ret->assignment->task->id;
+}
+
 struct rt_container *tasks_get_running_container(const struct tasks *t, uint64_t task_id,
 						 struct sw_error *err)
 {
