@@ -524,6 +524,23 @@ int settings_check_options(const struct cli *cli, struct sw_error *err)
 	return rc != 0 ? rc : cluster_check(&c, err);
 }
 
+/* Reads the cluster until the leader has done what was asked of it, or the time is up. */
+static int await_leader(struct cli *cli, bool (*is_pending)(const Pb__Cluster *c),
+			uint64_t timeout_ms, Pb__ClusterReply **ret, struct sw_error *err)
+{
+	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
+	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
+	struct client *client;
+
+	do {
+		client_backoff_sleep(&backoff);
+		msg_free((ProtobufCMessage *)take_ptr(ret));
+		if (get_cluster(cli, &client, ret, err) != 0)
+			return err->code;
+	} while (is_pending((*ret)->cluster) && sw_mono_ms() < deadline_ms);
+	return 0;
+}
+
 static bool is_any_webhook_testing(const Pb__Cluster *c)
 {
 	for (size_t i = 0; i < c->n_webhooks; i++)
@@ -535,17 +552,10 @@ static bool is_any_webhook_testing(const Pb__Cluster *c)
 /* Waits for the leader to make its test posts. A URL is cut after the host, to hide its token. */
 static int report_test_posts(struct cli *cli, struct sw_error *err)
 {
-	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
-	uint64_t deadline_ms = sw_mono_ms() + TEST_POST_TIMEOUT_MS;
 	sw_automsg Pb__ClusterReply *r = NULL;
-	struct client *client;
 
-	do {
-		client_backoff_sleep(&backoff);
-		msg_cleanup(&r);
-		if (get_cluster(cli, &client, &r, err) != 0)
-			return err->code;
-	} while (is_any_webhook_testing(r->cluster) && sw_mono_ms() < deadline_ms);
+	if (await_leader(cli, is_any_webhook_testing, TEST_POST_TIMEOUT_MS, &r, err) != 0)
+		return err->code;
 	for (size_t i = 0; i < r->cluster->n_webhooks; i++) {
 		const Pb__Webhook *w = r->cluster->webhooks[i];
 		const char *host = strstr(w->url, "//") != NULL ? strstr(w->url, "//") + 2 : "",
@@ -570,18 +580,11 @@ static bool is_image_check_pending(const Pb__Cluster *c)
 /* Waits for the check that `--image-check now` has asked for, and says how far it got. */
 static int report_image_check(struct cli *cli, struct sw_error *err)
 {
-	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
-	uint64_t deadline_ms = sw_mono_ms() + IMAGE_CHECK_TIMEOUT_MS;
 	sw_automsg Pb__ClusterReply *r = NULL;
-	struct client *client;
 
 	fflush(stdout);
-	do {
-		client_backoff_sleep(&backoff);
-		msg_cleanup(&r);
-		if (get_cluster(cli, &client, &r, err) != 0)
-			return err->code;
-	} while (is_image_check_pending(r->cluster) && sw_mono_ms() < deadline_ms);
+	if (await_leader(cli, is_image_check_pending, IMAGE_CHECK_TIMEOUT_MS, &r, err) != 0)
+		return err->code;
 	const Pb__ImageCheck *check = r->cluster->image_check;
 
 	if (is_image_check_pending(r->cluster))
