@@ -40,6 +40,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
@@ -362,15 +363,19 @@ static void builds_leave_no_files_behind(void **state)
 static void each_socket_has_its_own_connection_limit(void **state)
 {
 	static const char request[] = "GET /plugins HTTP/1.0\r\n\r\n";
-	static const size_t limits[] = {256, 128};
+	enum { LIMIT = 4000 };
+	struct rlimit files;
 
 	(void)state;
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &files), 0);
+	files.rlim_cur = files.rlim_max;
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &files), 0);
 	start_dockerd("1h");
 	for (size_t i = 0; i < SW_COUNT(socket_addrs); i++) {
 		char status[sizeof "HTTP/1.1 200"] = "";
-		int fds[256], last_fd = -1;
+		int fds[LIMIT], last_fd = -1;
 
-		for (size_t k = 0; k < limits[i]; k++) {
+		for (size_t k = 0; k < LIMIT; k++) {
 			last_fd = fds[k] = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 			assert_int_equal(connect(last_fd, (struct sockaddr *)&socket_addrs[i],
 						 sizeof *socket_addrs),
@@ -383,7 +388,7 @@ static void each_socket_has_its_own_connection_limit(void **state)
 		assert_true(TEMP_FAILURE_RETRY(
 				    recv(last_fd, status, sizeof status - 1, MSG_WAITALL)) > 0);
 		assert_string_equal(status, "HTTP/1.1 200");
-		for (size_t k = 0; k < limits[i]; k++)
+		for (size_t k = 0; k < LIMIT; k++)
 			close(fds[k]);
 	}
 	start_dockerd("1h");
