@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "proto/compose_rules.h"
 #include "proto/container.h"
+#include "proto/image_name.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
@@ -156,4 +157,18 @@ char **compose_container_exposed_ports(const Pb__TaskAssignment *a)
 	for (size_t i = 0; i < sw_strv_len(items); i++)
 		(void)expose_item_parse(items[i], &ports);
 	return ports;
+}
+
+const char *container_shown_image(const Pb__Container *c)
+{
+	const Pb__TaskAssignment *a = c->assignment;
+	const char *written = msg_kv_get(a->service_labels, a->n_service_labels, IMAGE_LABEL);
+
+	if (!is_compose_container(a) || written == NULL || image_is_pinned(written))
+		return container_image_name(c);
+	/* During an update, the service's label may be about a later image than this one. */
+	bool is_same_tag =
+		image_equal_ignoring_digest(written, c->revision->task->container->image);
+
+	return is_same_tag ? written : container_image_name(c);
 }

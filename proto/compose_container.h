@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/dispatch.pb-c.h"
+#include "proto/local.pb-c.h"
 
 #include <stdbool.h>
 
@@ -58,6 +59,8 @@ char *compose_task_name_stem(const Pb__TaskAssignment *a);
  * another checkout changes nothing. `project` may be NULL.
  */
 void assignment_add_checkout(Pb__TaskAssignment *a, const Pb__Project *project);
+/** Returns the image as Docker would name it. The managers add a digest, which Compose does not. */
+const char *container_shown_image(const Pb__Container *c);
 /** Adds the com.docker.compose.* labels, if is_compose_container. */
 void compose_container_add_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n);
 /** Returns one string such as "80/tcp" for each port in `expose`, or NULL. The caller frees it. */

@@ -191,7 +191,7 @@ static char *format_labels(const Pb__Container *c)
 
 	add_label(&labels, "id", id);
 	add_label(&labels, "name", name);
-	add_label(&labels, "image", container_image_name(c));
+	add_label(&labels, "image", container_shown_image(c));
 	container_add_labels(c, &all->labels, &all->n_labels);
 	for (size_t i = 0; i < SW_COUNT(exported_labels); i++)
 		add_label(&labels, exported_labels[i].name,

@@ -78,17 +78,10 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *spec,
 				   json_at_path(image_config, "ExposedPorts"));
 }
 
-/* The managers add a digest to the image's name, which Compose does not. */
 static void write_config_of_project(json_t *config, const Pb__Container *c)
 {
 	const Pb__ContainerSpec *spec = c->revision->task->container;
-	const char *written = msg_kv_get(c->assignment->service_labels,
-					 c->assignment->n_service_labels, IMAGE_LABEL);
 
-	/* During an update, the service's label may be about a later image than this one. */
-	if (written != NULL && !image_is_pinned(written) &&
-	    image_equal_ignoring_digest(written, spec->image))
-		set_json_text_at_path(config, "Image", written);
 	if (*c->image_id != 0)
 		json_object_set_new(json_object_get(config, "Labels"), "com.docker.compose.image",
 				    json_string(c->image_id));
@@ -111,7 +104,7 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	container_add_labels(c, &scratch_spec->labels, &scratch_spec->n_labels);
 	set_json_at_path(config, "Labels",
 			 cli_labels_to_json(scratch_spec->labels, scratch_spec->n_labels));
-	set_json_text_at_path(config, "Image", container_image_name(c));
+	set_json_text_at_path(config, "Image", container_shown_image(c));
 	if (*spec->container->hostname == 0)
 		set_json_at_path(
 			config, "Hostname",

@@ -156,8 +156,10 @@ static const Pb__Mount *find_writable_directory(const Pb__ContainerSpec *c)
 	for (size_t i = 0; i < c->n_mounts; i++) {
 		const Pb__Mount *m = c->mounts[i];
 
-		if (!m->read_only && m->type != PB__MOUNT_TYPE__MOUNT_TMPFS &&
-		    (m->project == NULL || !m->project->is_file))
+		bool is_file =
+			(m->project != NULL && m->project->is_file) || mount_is_docker_socket(m);
+
+		if (!m->read_only && m->type != PB__MOUNT_TYPE__MOUNT_TMPFS && !is_file)
 			return m;
 	}
 	return NULL;

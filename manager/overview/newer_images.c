@@ -4,13 +4,18 @@
 #include "base/units.h"
 #include "manager/overview/image_check.h"
 #include "manager/overview/internal.h"
+#include "proto/compose_rules.h"
 #include "proto/deploy/rules.h"
 #include "proto/image_name.h"
+#include "proto/msg.h"
 
-enum { COMMAND_MAX_BYTES = 2048 };
+enum { COMMAND_MAX_BYTES = 8192, KEYS_MAX = 20 };
 
 struct notice {
 	Pb__Problem *problem;
+	const Pb__Stack *stack; /* NULL for a service that is in none */
+	bool is_deployed_by_up;
+	char **keys; /* of the first KEYS_MAX services, as in their files */
 	size_t n_services;
 };
 
@@ -32,16 +37,20 @@ static void add_file_options(struct sw_buf *command, const char *option, const P
 	}
 }
 
-static char *make_plan_command(const Pb__Stack *stack, const Pb__Service *s)
+static char *make_plan_command(const struct notice *n)
 {
+	const Pb__Stack *stack = n->stack;
 	struct sw_buf command = SW_BUF_INIT(COMMAND_MAX_BYTES);
 	bool has_default_file = stack->n_files == 1 && is_found_without_option(stack->files[0]);
 
-	if (rules_of_service(s->spec)->is_deployed_by_up) {
+	if (n->is_deployed_by_up) {
 		sw_buf_addf(&command, "swarmctl up -p %s", stack->name);
 		if (!has_default_file)
 			add_file_options(&command, "-f", stack);
 		sw_buf_add_str(&command, " --pull always --dry-run");
+		/* A service that is named is deployed whatever its profile. */
+		for (char **key = n->keys; key != NULL && *key != NULL; key++)
+			sw_buf_addf(&command, " %s", *key);
 	} else {
 		sw_buf_add_str(&command, "swarmctl stack plan");
 		add_file_options(&command, "-c", stack);
@@ -61,6 +70,17 @@ static void offer_update(Pb__Problem *p, const Pb__Service *s, const char *tag)
 		sw_asprintf("swarmctl service update --image %s %s", quoted, s->spec->name));
 }
 
+/* A hook has no key of its own, and is deployed with its service. */
+static void add_key(struct notice *n, const Pb__Service *s)
+{
+	const char *hooked = msg_kv_get(s->spec->labels, s->spec->n_labels, PRE_START_LABEL);
+	sw_autofree char *prefix = sw_asprintf("%s_", n->stack->name);
+	const char *key = sw_skip_prefix(hooked ?: s->spec->name, prefix);
+
+	if (key != NULL && !sw_strv_has(n->keys, key) && sw_strv_len(n->keys) < KEYS_MAX)
+		n->keys = sw_strv_add(n->keys, key);
+}
+
 static void add_service(struct sw_strmap *notices, const struct store *store, const Pb__Service *s,
 			const Pb__NewerImage *finding)
 {
@@ -76,14 +96,16 @@ static void add_service(struct sw_strmap *notices, const struct store *store, co
 		n->problem = problem_new(&problem_rows[PROBLEM_NEWER_IMAGE],
 					 &(struct problem_words){.project = owner});
 		n->problem->since_ms = finding->created_ms;
-		if (stack != NULL)
-			problem_set_next_step(n->problem, make_plan_command(stack, s));
-		else
+		n->stack = stack;
+		n->is_deployed_by_up = rules_of_service(s->spec)->is_deployed_by_up;
+		if (stack == NULL)
 			offer_update(n->problem, s, tag);
 		sw_strmap_set(notices, key, n);
 	}
 	if (finding->created_ms < n->problem->since_ms)
 		n->problem->since_ms = finding->created_ms;
+	if (stack != NULL)
+		add_key(n, s);
 	if (n->n_services++ < PROBLEM_NAMES_MAX)
 		problem_add_detail(n->problem, "%s runs an earlier %s than its registry has.",
 				   s->spec->name, tag);
@@ -94,10 +116,15 @@ static void finish_notice(const struct notice *n)
 	if (n->n_services > PROBLEM_NAMES_MAX)
 		problem_add_detail(n->problem, "So do %zu more of its services.",
 				   n->n_services - PROBLEM_NAMES_MAX);
-	if (*n->problem->command != 0)
-		problem_add_detail(n->problem,
-				   "In the project's folder, the next step shows what a "
-				   "deploy would change. It changes nothing.");
+	if (n->stack == NULL)
+		return;
+	problem_set_next_step(n->problem, make_plan_command(n));
+	/* The cluster does not know where a deploy got its variables from. */
+	problem_add_detail(
+		n->problem,
+		"The next step only shows a plan. Run it in the project's folder, with the "
+		"variables and any %s that you deploy with.",
+		n->is_deployed_by_up ? "--env-file" : "--env-file or --profile");
 }
 
 /* An explanation looks only at its subject's services, however many the cluster has. */
@@ -131,6 +158,7 @@ void survey_newer_images(struct survey *sv)
 
 		finish_notice(n);
 		survey_add(sv, n->problem);
+		sw_strv_free(n->keys);
 	}
 	sw_strmap_fini(&notices, free);
 }

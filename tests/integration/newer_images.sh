@@ -21,7 +21,7 @@ write_project() { # DIRECTORY IMAGE
 	cat >compose.yml <<YML
 x-app: &app {command: sleep 1d, stop_signal: KILL, deploy: {placement: {constraints: [node.role == worker]}}}
 services:
-  db: {<<: *app, image: $registry/ann/$2, pull_policy: missing}
+  db: {<<: *app, image: $registry/ann/$2, pull_policy: missing, profiles: [data]}
   web: {<<: *app, build: ../context}
 YML
 }
@@ -42,9 +42,9 @@ check "the images are pushed" eval 'publish db:1 first && publish blog:1 blog'
 check "a webhook asks for the notices" ctl n1 update --webhook-add http://192.168.77.250:8099/images --webhook-only registry.newer_image
 check "another only for alerts" ctl n1 update --webhook-add http://192.168.77.250:8099/alerts --webhook-only alert
 write_project blog blog:1
-check "a neighbor is deployed" ctl n1 up -d --with-registry-auth
+check "a neighbor is deployed" ctl n1 up -d --profile data --with-registry-auth
 write_project shop db:1
-check "and the project" ctl n1 up -d --with-registry-auth
+check "and the project" ctl n1 up -d --profile data --with-registry-auth
 check "the check leaves out the built images" within 20 output_matches "registries: 2 of 2" check_now
 check "all images are current" output_lacks "newer image" ctl n1 status
 
@@ -71,7 +71,7 @@ check "the notice stays" output_matches "A newer image exists for shop" ctl n1 s
 mock fault/none
 
 echo "== deploys"
-check "the newer image is deployed" ctl n1 up -d --pull always
+check "the newer image is deployed" ctl n1 up -d --profile data --pull always
 check "that ends the notice" output_lacks "newer image" ctl n1 status
 check "the project is rolled back" ctl n1 stack rollback shop
 check "that brings it back" output_matches "A newer image exists for shop" ctl n1 status

@@ -130,7 +130,7 @@ static void expect_advice(const char *service_id, const char *expected)
 	assert_string_equal(advice ?: "none", expected);
 }
 
-#define PLAN "swarmctl up -p shop --pull always --dry-run"
+#define PLAN "swarmctl up -p shop --pull always --dry-run db"
 
 static void a_check_is_due_once_a_day(void **state)
 {
@@ -240,10 +240,16 @@ static void the_advice_suits_how_the_service_was_deployed(void **state)
 	assert_int_equal(count_announcements(), 1);
 	expect_advice(
 		"db",
-		"swarmctl up -p shop -f compose.yml -f 'my prod.yml' --pull always --dry-run");
+		"swarmctl up -p shop -f compose.yml -f 'my prod.yml' --pull always --dry-run db");
 	expect_advice("blog", "swarmctl stack plan -c FILE blog");
 	put(PB__KIND__KIND_STACK, "blog", "files: \"stack.yml\"");
 	expect_advice("blog", "swarmctl stack plan -c stack.yml blog");
+	put_service("hook",
+		    "stack_id: shop spec { name: \"shop_web-pre-start-0\" " COMPOSE
+		    "labels { key: \"swarm.pre-start-of\" value: shop_web } " IMAGE(OLD) "}");
+	expect_advice(
+		"hook",
+		"swarmctl up -p shop -f compose.yml -f 'my prod.yml' --pull always --dry-run web");
 	expect_advice("alone", "(swarmctl service update --image db:1 alone)");
 }
 
