@@ -7,6 +7,7 @@ from typing import Any
 from replies.recording import Reply
 
 TIME = re.compile(r"2\d{3}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)")
+SETTING = re.compile(r"\b(?:[A-Z][a-z]+){2,}\b")
 # What remains after the known names and IDs have been replaced. Loopback addresses come from the sequence, so they stay.
 PATTERNS = [(re.compile(pattern), mask) for pattern, mask in [
     (r"^/.*/volumes/(?=[^/]+/_data$)", "<volumes>/"),
@@ -79,7 +80,7 @@ class Masker:
         if not isinstance(value, str):
             return value
         if key == "Warnings":  # as with errors, the wording need not match
-            return "<warning>"
+            return f"<warning about {next(iter(SETTING.findall(value)), 'something')}>"
         if key == "SandboxKey" and value:
             return "<path>"
         if key == "NetworkID" and value in PREDEFINED_NETWORKS:  # such a network's name may serve as its ID
