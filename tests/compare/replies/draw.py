@@ -220,6 +220,8 @@ class Drawing:
         body = self.settings(body, CONTAINER_SETTINGS)
         if self.exits and body["HostConfig"].get("RestartPolicy", {}).get("Name") in ("always", "unless-stopped"):
             del body["HostConfig"]["RestartPolicy"]  # it would never come to rest
+        if self.exits:
+            body.pop("Healthcheck", None)  # chance would decide whether a probe runs
         self.has_policy = body["HostConfig"].get("RestartPolicy", {}).get("Name", "no") != "no"
         steps = self.prepare(body, "bridge")
         if self.random.random() < 0.3:
@@ -234,6 +236,8 @@ class Drawing:
             service["command"] = command
         policy = self.random.choice(["no"] if self.exits else ["no", "always", "unless-stopped", "on-failure", "on-failure:2", None])
         service = self.settings(service | ({"restart": policy} if policy else {}), PROJECT_SETTINGS)
+        if self.exits:
+            service.pop("healthcheck", None)
         self.has_policy = policy not in ("no", None)
         labeled = {"labels": {"sequence": "$NAME"}}
         file = {"services": {"app": service}, "networks": {"default": labeled}}
