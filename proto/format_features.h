@@ -74,6 +74,10 @@ enum format_feature {
 	FEATURE_NETWORK_OWNERS = FORMAT_VERSION(0, 6), /* they are looked up at the start */
 	FEATURE_REPLACED_PORTS = FORMAT_VERSION(0, 6), /* a node may change Task.host_ports */
 	FEATURE_WRITTEN_IMAGE_LINES = FORMAT_VERSION(0, 6),
+	FEATURE_ROUTE_LOGINS = FORMAT_VERSION(0, 6),
+	FEATURE_COMPRESSION = FORMAT_VERSION(0, 6),
+	FEATURE_PLAIN_TWINS = FORMAT_VERSION(0, 6), /* HttpRoute.plain */
+	FEATURE_MAINTENANCE = FORMAT_VERSION(0, 6),
 };
 
 static inline bool format_has(uint32_t format, enum format_feature feature)

@@ -57,6 +57,7 @@ static inline bool control_method_is_audited(const char *path, unsigned callers)
 	X(ServiceAction, service_action, RPC_TO_LEADER, FOR_PROJECT_WRITERS)             \
 	X(ServiceRemove, service_remove, RPC_TO_LEADER, FOR_PROJECT_WRITERS)             \
 	X(ServiceRun, service_run, RPC_TO_LEADER, FOR_PROJECT_WRITERS)                   \
+	X(HttpMaintain, http_maintain, RPC_TO_LEADER_WITH_RETRY, FOR_PROJECT_WRITERS)    \
 	X(ContainerUpdate, container_update, RPC_TO_LEADER, FOR_FULL)                    \
 	X(ClusterUpdate, cluster_update, RPC_TO_LEADER, FOR_FULL)                        \
 	X(ClusterResume, cluster_resume, RPC_TO_LEADER_WITH_RETRY, FOR_FULL)             \

@@ -353,6 +353,12 @@ static void examine_route(struct outside *o, const void *message)
 	/* The proxy reads those, so having one does not allow mounting it. */
 	add_by_name(o, "x-http", PB__KIND__KIND_SECRET, r->secret, "for a certificate");
 	add_by_name(o, "x-http", PB__KIND__KIND_SECRET, r->password_secret, "for passwords");
+	if (r->auth == NULL)
+		return;
+	/* The proxy would request that URL, and hand out the answer, so each one needs its own gift. */
+	sw_autofree char *purpose = sw_asprintf("as the authenticator %s", r->auth->url);
+
+	add_by_name(o, "x-http", PB__KIND__KIND_SERVICE, r->auth->service, purpose);
 }
 
 static void examine_service(struct outside *o, const void *message)
@@ -440,8 +446,9 @@ static const struct outside_rule rules[] = {
 	{&pb__port_config__descriptor, "name target mode single_target lane",
 	 .examined = "protocol published host_ip interface extra_ports", examine_port},
 	{&pb__dependency__descriptor, "condition restart is_link", .examined = "service", examine_dependency},
-	{&pb__http_route__descriptor, "port protocol strip certificate no_wait redirect allow rate sticky",
-	 .examined = "host path secret password_secret", examine_route},
+	{&pb__http_route__descriptor, "port protocol strip certificate no_wait redirect allow rate sticky "
+	 "compress plain",
+	 .examined = "host path secret password_secret auth", examine_route},
 	{&pb__network_spec__descriptor, "name labels attachable internal enable_ipv6 ipam",
 	 .root = "ingress", .examined = "driver driver_opts", examine_network},
 	{&pb__ipam_config__descriptor, "gateway ip_range", .given = "subnet"},
