@@ -484,6 +484,7 @@ ctl_build_tx_fn ctl_tx_for_service_create;
 ctl_build_tx_fn ctl_tx_for_service_update;
 ctl_build_tx_fn ctl_tx_for_service_scale;
 ctl_build_tx_fn ctl_tx_for_service_action;
+ctl_build_tx_fn ctl_tx_for_http_maintain;
 ctl_build_tx_fn ctl_tx_for_service_remove;
 ctl_build_tx_fn ctl_tx_for_container_update, ctl_tx_for_service_run;
 ctl_build_tx_fn ctl_tx_for_cluster_update;
