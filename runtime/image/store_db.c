@@ -612,6 +612,36 @@ int img_db_drop_layer(struct img_db *db, const char *dir_name, struct sw_error *
 			     err);
 }
 
+static int trim_indexes(struct img_db *db, const char *id, struct sw_error *err)
+{
+	return run_statement(db,
+			     db_prepare(db,
+					"DELETE FROM indexes WHERE rowid IN ("
+					"SELECT rowid FROM indexes WHERE image = ?"
+					" ORDER BY rowid DESC LIMIT -1 OFFSET ?)",
+					"si", id, (int64_t)INDEXES_PER_IMAGE_MAX),
+			     err);
+}
+
+/*
+ * One image may arrive under two manifests, as when it is built here and also pulled, and services
+ * may be pinned to either. A built image keeps its own, by which the managers know it, and any other
+ * takes the new one. This keeps the remaining manifest, as an index without content.
+ */
+static int keep_second_manifest(struct img_db *db, const char *id, const char *digest,
+				const void *manifest, size_t manifest_len, struct sw_error *err)
+{
+	static const char insert[] =
+		"INSERT OR REPLACE INTO indexes SELECT id,"
+		" CASE WHEN local THEN ?2 ELSE digest END, x'',"
+		" CASE WHEN local THEN ?3 ELSE manifest END"
+		" FROM images WHERE id = ?1 AND ?2 != '' AND digest NOT IN ('', ?2)";
+	int rc = run_statement(
+		db, db_prepare(db, insert, "ssb", id, digest, manifest, manifest_len), err);
+
+	return rc ?: trim_indexes(db, id, err);
+}
+
 int img_db_add_image(struct img_db *db, const char *id, const char *digest, const void *config,
 		     size_t config_len, const void *manifest, size_t manifest_len,
 		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
@@ -622,16 +652,19 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 	if (rc < 0)
 		return rc;
 	note_change(db, id);
-	rc = run_statement(db,
-			   db_prepare(db,
-				      "INSERT INTO images(id, digest, config, manifest, added_ms)"
-				      " VALUES(?, ?, ?, ?, ?) ON CONFLICT(id) DO UPDATE SET"
-				      " digest = CASE excluded.digest WHEN '' THEN digest ELSE "
-				      "excluded.digest END,"
-				      " manifest = coalesce(excluded.manifest, manifest)",
-				      "ssbbi", id, digest, config, config_len, manifest,
-				      manifest_len, sw_wall_ms()),
-			   err);
+	rc = keep_second_manifest(db, id, digest, manifest, manifest_len, err);
+	if (rc == 0)
+		rc = run_statement(
+			db,
+			db_prepare(db,
+				   "INSERT INTO images(id, digest, config, manifest, added_ms)"
+				   " VALUES(?, ?, ?, ?, ?) ON CONFLICT(id) DO UPDATE SET"
+				   " digest = excluded.digest, manifest = excluded.manifest"
+				   " WHERE excluded.digest != '' AND (NOT local OR digest IN ('', "
+				   "excluded.digest))",
+				   "ssbbi", id, digest, config, config_len, manifest, manifest_len,
+				   sw_wall_ms()),
+			err);
 	for (size_t i = 0; rc == 0 && diff_ids != NULL && diff_ids[i] != NULL; i++)
 		rc = run_statement(
 			db,
@@ -699,13 +732,7 @@ int img_db_add_index(struct img_db *db, const char *id, const char *digest,
 				      d->manifest_len),
 			   err);
 	if (rc == 0)
-		rc = run_statement(db,
-				   db_prepare(db,
-					      "DELETE FROM indexes WHERE rowid IN ("
-					      "SELECT rowid FROM indexes WHERE image = ?"
-					      " ORDER BY rowid DESC LIMIT -1 OFFSET ?)",
-					      "si", id, (int64_t)INDEXES_PER_IMAGE_MAX),
-				   err);
+		rc = trim_indexes(db, id, err);
 	return commit_or_rollback(db, rc, err);
 }
 

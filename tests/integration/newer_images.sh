@@ -54,7 +54,7 @@ n_downloads=$(mock downloads)
 check "the check is made" check_now
 check "it costs nothing of a quota" output_is "$n_downloads" mock downloads
 check "status succeeds, with a notice" output_matches "^Notice: A newer image exists for shop$" ctl n1 status
-cp "$work_dir/out" ../notice
+ctl n1 status >../notice
 check "that names the service and its image" grep "shop_db runs an earlier $registry/ann/db:1" ../notice
 advice=$(sed -n 's/^ *Next step: swarmctl //p' ../notice)
 check "the neighbor has none" output_lacks "newer image" ctl n1 explain blog

@@ -804,6 +804,53 @@ static void an_index_from_a_node_must_lead_to_the_image_for_this_platform(void *
 	img_image_free(image);
 }
 
+static void assert_supplies_manifest(const char *id, const char *manifest)
+{
+	sw_auto(img_documents) struct img_documents d = {0};
+	char hex[SW_SHA256_HEX_SIZE];
+	sw_autofree char *name =
+		sw_asprintf("other@sha256:%s", sw_sha256_hex(manifest, strlen(manifest), hex));
+	struct img_image *image;
+	struct sw_error err;
+
+	assert_int_equal(img_store_get(fixture.store, name, &image, NULL), 0);
+	assert_string_equal(image->id, id);
+	if (!sw_ends_with(name, image->digest)) {
+		assert_int_equal(
+			img_store_get_index(fixture.store, id, strchr(name, '@') + 1, &d, &err), 0);
+		assert_null(d.index);
+		assert_string_equal(d.manifest, manifest);
+	}
+	img_image_free(image);
+}
+
+/* A push compresses the layers, so the registry has a built image under another manifest. */
+static void an_image_stays_known_by_each_of_its_manifests(void **state)
+{
+	struct img_image *before, *after;
+	char hex[SW_SHA256_HEX_SIZE];
+	struct sw_error err;
+
+	(void)state;
+	fixture.n_nodes = 1;
+	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
+	assert_int_equal(run_pull().code, 0);
+	assert_int_equal(img_store_get(fixture.store, fixture.image_name, &before, NULL), 0);
+	assert_true(before->built_or_loaded);
+	sw_autofree char *pushed = sw_asprintf("%s\n", fixture.manifest);
+
+	assert_int_equal(img_store_add_image(fixture.store, fixture.config, strlen(fixture.config),
+					     pushed, strlen(pushed), NULL, NULL, &err),
+			 0);
+	assert_supplies_manifest(before->id, fixture.manifest);
+	assert_supplies_manifest(before->id, pushed);
+	/* The managers know a built image by this one digest. */
+	assert_int_equal(img_store_get(fixture.store, before->id, &after, NULL), 0);
+	assert_string_equal(after->digest, before->digest);
+	img_image_free(before);
+	img_image_free(after);
+}
+
 static void a_node_can_supply_an_index_inside_an_index(void **state)
 {
 	sw_auto(img_documents) struct img_documents kept = {0};
@@ -885,6 +932,7 @@ int main(void)
 		TEST(the_sender_of_a_corrupt_part_file_is_still_blamed_after_a_retry),
 		TEST(a_corrupt_part_file_from_an_earlier_pull_is_fetched_again),
 		TEST(an_index_from_a_node_must_lead_to_the_image_for_this_platform),
+		TEST(an_image_stays_known_by_each_of_its_manifests),
 		TEST(a_node_can_supply_an_index_inside_an_index),
 		TEST(a_node_cannot_send_more_than_the_known_size),
 		TEST(a_manifest_must_match_its_configuration),
