@@ -46,6 +46,12 @@ static bool is_start(Pb__ContainerAction action)
 	       action == PB__CONTAINER_ACTION__ACTION_RESTART;
 }
 
+/* The tasks of a global service have no slot, and their node stands for one. */
+static bool has_same_slot(const Pb__Task *a, const Pb__Task *b)
+{
+	return a->slot == b->slot && (a->slot != 0 || a->node_id == b->node_id);
+}
+
 /* Returns the task that has taken the place of `t`, once its node has tried to start it. */
 static const Pb__Task *find_successor(const struct object_list *tasks, const Pb__Task *t)
 {
@@ -54,8 +60,7 @@ static const Pb__Task *find_successor(const struct object_list *tasks, const Pb_
 	for (size_t i = 0; i < tasks->n_items; i++) {
 		const Pb__Task *other = (const Pb__Task *)tasks->items[i];
 
-		if (other->slot == t->slot && (t->slot != 0 || other->node_id == t->node_id) &&
-		    other->created_ms > found->created_ms)
+		if (has_same_slot(other, t) && other->created_ms > found->created_ms)
 			found = other;
 	}
 	bool has_begun = found->state >= PB__TASK_STATE__TASK_STARTING || task_is_stopped(found);
@@ -223,6 +228,42 @@ static void note_state_change(struct request *r, const Pb__Container *c, Pb__Con
 		recent_stops_add(stops, c->assignment->task->id, uv_now(r->dockerd->loop));
 }
 
+/* Whether `other` is a run of a later container of the slot, which a node has been given. */
+static bool has_replaced(const Pb__Task *other, const Pb__Task *t)
+{
+	return other->service_id == t->service_id && has_same_slot(other, t) &&
+	       other->created_ms > t->created_ms && other->state >= PB__TASK_STATE__TASK_ASSIGNED &&
+	       container_first_task_id(other) != container_first_task_id(t);
+}
+
+/* A worker sees only the containers that have taken its place on the same node. */
+static bool await_is_recreated(struct request *r, const Pb__Task *t)
+{
+	bool is_recreated = false;
+
+	if (await_is_manager(r)) {
+		struct object_list tasks = await_list(r, PB__KIND__KIND_TASK, t->service_id);
+
+		for (size_t i = 0; i < tasks.n_items; i++)
+			is_recreated |= has_replaced((const Pb__Task *)tasks.items[i], t);
+		return is_recreated;
+	}
+	sw_autofree const Pb__Container **local = list_local_containers(r);
+
+	for (const Pb__Container **c = local; *c != NULL; c++)
+		is_recreated |= has_replaced((*c)->assignment->task, t);
+	return is_recreated;
+}
+
+/* Compose would have removed a container that it has recreated. Here, it stays in the history. */
+static void require_present_container(struct request *r, const Pb__Container *c)
+{
+	if (!is_compose_container(c->assignment) || task_state_info(c->status->state)->live)
+		return;
+	if (await_is_recreated(r, c->assignment->task))
+		sw_fail(&r->err, SW_ENOTFOUND, "No such container: %.200s", r->name_from_url);
+}
+
 /* A project's container on another node gets `remote_action`, through the managers. */
 static void change_state(struct request *r, Pb__ContainerAction action,
 			 Pb__TaskAction remote_action)
@@ -230,6 +271,9 @@ static void change_state(struct request *r, Pb__ContainerAction action,
 	struct found_container found;
 
 	if (!find_container(r, &found))
+		return;
+	require_present_container(r, found.info);
+	if (!request_can_continue(r))
 		return;
 	if (is_compose_container(found.info->assignment))
 		note_state_change(r, found.info, action);
