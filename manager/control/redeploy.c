@@ -54,6 +54,12 @@ static bool gets_another_try(const struct deployment *d, const Pb__Service *old,
 	       has_given_up(d->store, old);
 }
 
+static bool have_same_containers(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
+{
+	return ctl_same_containers(a->task, b->task) &&
+	       ctl_same_ports(a->ports, a->n_ports, b->ports, b->n_ports);
+}
+
 void redeploy_set_force_update(struct deployment *d, const Pb__Service *old,
 			       Pb__ServiceSpec *new_spec)
 {
@@ -64,7 +70,11 @@ void redeploy_set_force_update(struct deployment *d, const Pb__Service *old,
 	/* A pre_start hook runs again along with its service, and not because it has finished. */
 	if (spec_pre_start_owner(new_spec) != NULL)
 		return;
-	if (requested != 0 && requested != deployed)
+	/* New tasks are no setting to take back, unless the update that brought them is stuck. */
+	bool ignores_request = d->is_rollback && have_same_containers(old->spec, new_spec) &&
+			       !service_update_is_paused(old);
+
+	if (requested != 0 && requested != deployed && !ignores_request)
 		renew_tasks(d, old, new_spec, requested, PB__PLAN_REASON__PLAN_REASON_FORCED);
 	else if (gets_another_try(d, old, new_spec))
 		renew_tasks(d, old, new_spec, deployed + 1, PB__PLAN_REASON__PLAN_REASON_GAVE_UP);
@@ -213,11 +223,10 @@ static bool has_recreated_anchor(const struct store_tx *tx, const Pb__Service *s
 static bool has_same_settings(const struct deployment *d, const Pb__Service *s)
 {
 	const Pb__ServiceSpec *old = stored_version_of(d->tx, s)->spec;
-	sw_automsg Pb__TaskSpec *task = msg_clone_of(Pb__TaskSpec, s->spec->task);
+	sw_automsg Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, s->spec);
 
-	task->force_update = old->task->force_update;
-	return ctl_same_containers(task, old->task) &&
-	       ctl_same_ports(old->ports, old->n_ports, s->spec->ports, s->spec->n_ports);
+	spec->task->force_update = old->task->force_update;
+	return have_same_containers(spec, old);
 }
 
 static bool never_recreates(const struct deployment *d)
