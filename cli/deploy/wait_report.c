@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/task_error.h"
+#include "cli/output/way_back.h"
 #include "proto/compose_container.h"
 #include "proto/condition/findings.h"
 #include "proto/condition/task.h"
@@ -141,12 +142,17 @@ static bool has_failed_by(const struct progress *p, enum finding_kind kind)
 }
 
 /* Returns the command that `status` gives for the same service. The caller frees it. */
-static char *next_step_of(const struct condition *c)
+static char *next_step_of(const struct wait_scope *scope, const struct condition *c)
 {
 	const struct finding *f = c->failure.is_present ? &c->failure : condition_main_finding(c);
 
-	return f != NULL ? finding_next_step(c, f)
-			 : sw_asprintf("swarmctl explain %s", c->service->spec->name);
+	if (f == NULL)
+		return sw_asprintf("swarmctl explain %s", c->service->spec->name);
+	const struct finding_hints hints = {
+		.has_no_way_back = f->kind == FINDING_UPDATE_PAUSED &&
+				   way_back_is_missing(scope->watch->client, c->service->stack_id)};
+
+	return finding_next_step(c, f, &hints);
 }
 
 /* A stack's rollback also takes back the services whose updates have succeeded. */
@@ -167,11 +173,13 @@ static bool would_hide_data(const struct wait_scope *scope, const Pb__Service *f
 	return false;
 }
 
-static const char *describe_step(const Pb__Service *s, const char *step)
+static const char *describe_step(const char *step)
 {
-	if (s->prev_spec == NULL)
-		return "see why";
-	return strstr(step, " rollback ") != NULL ? "go back" : "see its data before you go back";
+	if (strstr(step, " rollback ") != NULL)
+		return "go back";
+	bool shows_data = strstr(step, " stack data ") != NULL || sw_ends_with(step, " volume ls");
+
+	return shows_data ? "see its data before you go back" : "see why";
 }
 
 static void print_consequences(const struct reporter *out, const struct wait_scope *scope,
@@ -184,7 +192,7 @@ static void print_consequences(const struct reporter *out, const struct wait_sco
 	    (service_update_is_paused(s) || has_failed_by(p, FINDING_ROLLED_BACK)))
 		print_what_runs(out, scope, s);
 	if (has_failed_by(p, FINDING_UPDATE_PAUSED) && !scope->has_replaced_data) {
-		step = next_step_of(&p->condition);
+		step = next_step_of(scope, &p->condition);
 		if (would_hide_data(scope, s, step)) {
 			free(step);
 			step = sw_asprintf(
@@ -192,7 +200,7 @@ static void print_consequences(const struct reporter *out, const struct wait_sco
 				msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL));
 		}
 		if (!scope->offers_undo || strstr(step, " rollback ") == NULL)
-			fprintf(out->err, "To %s, run: %s\n", describe_step(s, step), step);
+			fprintf(out->err, "To %s, run: %s\n", describe_step(step), step);
 	} else if (s->block != PB__BLOCK__BLOCK_NONE) {
 		step = job_kill_command(s);
 		fprintf(out->err, "To give up that run, run: %s\n", step);
@@ -205,6 +213,7 @@ static void print_partial_release(const struct reporter *out, const struct wait_
 	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
 	const Pb__ServiceSpec *kept = NULL;
 	const char *stack = NULL;
+	uint64_t stack_id = 0;
 	size_t n_kept = 0, n_rolled_back = 0;
 
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
@@ -215,6 +224,7 @@ static void print_partial_release(const struct reporter *out, const struct wait_
 		if (s->update->state == PB__UPDATE_STATE__UPDATE_COMPLETED && !service_is_job(s)) {
 			kept = s->spec;
 			stack = msg_kv_get(kept->labels, kept->n_labels, STACK_LABEL);
+			stack_id = s->stack_id;
 			n_kept++;
 		}
 	}
@@ -224,12 +234,14 @@ static void print_partial_release(const struct reporter *out, const struct wait_
 		fprintf(out->err, "%s keeps the new version", kept->name);
 	else
 		fprintf(out->err, "%s and %zu more keep the new version", kept->name, n_kept - 1);
-	fprintf(out->err, ". To take back the whole release, run: swarmctl stack rollback %s\n",
-		stack);
+	if (!way_back_is_missing(scope->watch->client, stack_id))
+		fprintf(out->err,
+			". To take back the whole release, run: swarmctl stack rollback %s", stack);
+	fputc('\n', out->err);
 }
 
-static int fail(const struct reporter *out, const struct progress *unfinished, size_t n,
-		struct sw_error *err)
+static int fail(const struct reporter *out, const struct wait_scope *scope,
+		const struct progress *unfinished, size_t n, struct sw_error *err)
 {
 	const Pb__Service *by_kind[N_FINDING_KINDS] = {0}, *s;
 	bool has_failure = false;
@@ -278,7 +290,8 @@ static int fail(const struct reporter *out, const struct progress *unfinished, s
 		if (*unfinished[i].condition.service->blocked_reason == 0 &&
 		    unfinished[i].condition.failure.is_present == has_failure)
 			cause = &unfinished[i].condition;
-	sw_autofree char *step = cause != NULL ? next_step_of(cause) : sw_strdup("swarmctl status");
+	sw_autofree char *step =
+		cause != NULL ? next_step_of(scope, cause) : sw_strdup("swarmctl status");
 
 	if (has_failure)
 		return sw_fail(err, SW_EPRECOND,
@@ -322,7 +335,7 @@ static void warn_about_bystander(const struct reporter *out, const struct wait_s
 	condition_judge(&c, &tasks);
 	if (service_update_is_paused(s))
 		c.failure.is_present = false; /* the pause is the main finding */
-	sw_autofree char *step = next_step_of(&c);
+	sw_autofree char *step = next_step_of(scope, &c);
 	struct progress p = wait_scope_judge(scope, s);
 
 	if (!wait_scope_includes(scope, s)) {
@@ -399,5 +412,5 @@ int wait_report(const struct reporter *out, const struct wait_scope *scope, stru
 	bool is_in_the_dark = scope->watch->has_timed_out &&
 			      (!scope->watch->is_complete || ordered_map_count(services) == 0);
 
-	return n > 0 || is_in_the_dark ? fail(out, unfinished, n, err) : 0;
+	return n > 0 || is_in_the_dark ? fail(out, scope, unfinished, n, err) : 0;
 }

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/wait_http.h"
+#include "cli/output/way_back.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 
@@ -299,9 +300,11 @@ static void print_way_back(const struct check *c, const Pb__Service *s)
 	/* The command knows the way back, if there is one. */
 	if (c->waiting->has_replaced_data || c->scope->offers_undo)
 		return;
-	if (c->scope->terms.is_of_stack && stack != NULL)
+	bool is_of_stack = c->scope->terms.is_of_stack && stack != NULL;
+
+	if (is_of_stack && !way_back_is_missing(c->waiting->client, s->stack_id))
 		fprintf(f, "To go back, run: swarmctl stack rollback %s\n", stack);
-	else if (s->prev_spec != NULL && !c->waiting->keeps_specs)
+	else if (!is_of_stack && s->prev_spec != NULL && !c->waiting->keeps_specs)
 		fprintf(f, "To go back, run: swarmctl service rollback %s\n", s->spec->name);
 	else
 		fprintf(f, "To see why, run: swarmctl explain %s\n", s->spec->name);

@@ -1,8 +1,33 @@
 #include "cli/output/way_back.h"
 
+#include "proto/generation.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
+
+/* ---- after a deploy that has failed ---- */
+
+bool way_back_is_missing(struct client *client, uint64_t stack_id)
+{
+	sw_auto(object_list) struct object_list list = {0};
+	struct sw_error ignored;
+	uint64_t current = 0;
+
+	if (stack_id == 0 ||
+	    client_list_filtered(client, PB__KIND__KIND_STACK_GENERATION, stack_id,
+				 0 /* any service */, 0 /* any node */, &list, &ignored) != 0)
+		return false;
+	const Pb__StackGeneration *const *generations =
+		(const Pb__StackGeneration *const *)list.items;
+
+	for (size_t i = 0; i < list.n_items; i++)
+		current = MAX(current, generations[i]->generation);
+	for (size_t i = 0; i < list.n_items; i++)
+		if (generation_is_way_back(generations[i], current))
+			return false;
+	return list.n_items > 0;
+}
 
 /* ---- after a change of data ---- */
 
@@ -88,6 +113,15 @@ void way_back_print_entry(const struct reporter *out, const Pb__DataChange *e)
 	fflush(f);
 }
 
+static bool project_lacks_way_back(struct client *client, const char *project)
+{
+	sw_automsg Pb__Stack *stack = NULL;
+	struct sw_error ignored;
+
+	return client_get(client, PB__KIND__KIND_STACK, project, &stack, &ignored) == 0 &&
+	       way_back_is_missing(client, stack->id);
+}
+
 void way_back_print_choices(const struct waiting *waiting)
 {
 	const Pb__DataChange *e = waiting->data_change;
@@ -96,7 +130,9 @@ void way_back_print_choices(const struct waiting *waiting)
 		return;
 	FILE *f = waiting->out->err;
 	/* A rollback would not take back a carry, and needs a release on both sides of the deploy. */
-	bool can_roll_back = e->new_generation_id != 0 && e->generation_id != 0 && e->n_pieces == 0;
+	bool can_roll_back = e->new_generation_id != 0 && e->generation_id != 0 &&
+			     e->n_pieces == 0 &&
+			     !project_lacks_way_back(waiting->client, e->project);
 
 	if (e->n_backups == 0)
 		fputs("An undo returns the release and the data from before the copy, and sets the "

@@ -17,3 +17,6 @@ void way_back_announce(struct client *client, const struct reporter *out, const 
 void way_back_print_entry(const struct reporter *out, const Pb__DataChange *e);
 /** For a command that has failed: if its deploy was backed up first or has carried data, says how to take it back. */
 void way_back_print_choices(const struct waiting *waiting);
+
+/** Whether "stack rollback" would be refused for lack of a generation. False if that is not known. */
+bool way_back_is_missing(struct client *client, uint64_t stack_id);

@@ -11,6 +11,7 @@
 #include "manager/store/completion.h"
 #include "manager/store/features.h"
 #include "proto/condition/placeless.h"
+#include "proto/generation.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -44,13 +45,46 @@ static void prune_generations(const struct store *s, struct store_tx *tx, uint64
 			store_tx_remove(tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 
+/*
+ * A container that has done its work may be started again, as by a scheduler, and a failure then says
+ * nothing about its release. Without restarts, only such a start gives it a second run.
+ */
+static bool may_have_completed(const struct store *s, const Pb__Service *service)
+{
+	struct store_iter it = {0};
+
+	if (!service_may_complete(service))
+		return false;
+	bool never_restarts =
+		service->spec->task->restart->condition == PB__RESTART_CONDITION__RESTART_NONE;
+
+	for (const Pb__Task *t; (t = store_next_service_task(s, service->id, &it)) != NULL;) {
+		bool has_lost_first_run =
+			t->first_task_id != 0 && store_task(s, t->first_task_id) == NULL;
+
+		if (t->state == PB__TASK_STATE__TASK_COMPLETE ||
+		    (never_restarts && has_lost_first_run))
+			return true;
+	}
+	return false;
+}
+
+static bool has_successful_run(const Pb__Service *service)
+{
+	for (size_t i = 0; service->job != NULL && i < service->job->n_history; i++)
+		if (service->job->history[i]->state == PB__JOB_STATE__JOB_SUCCEEDED)
+			return true;
+	return false;
+}
+
 static bool has_never_started(const struct store *s, const Pb__Service *service, int64_t now_ms)
 {
 	if (service->update != NULL || now_ms - service->created_ms > FIRST_START_MAX_MS)
 		return false;
 	const struct condition c = store_judge(s, service, now_ms);
 
-	return condition_is_down(&c);
+	return condition_is_down(&c) && !may_have_completed(s, service) &&
+	       !has_successful_run(service);
 }
 
 /* Whether the generation's update has started no task, because no node takes one. */
@@ -189,7 +223,7 @@ static const Pb__StackGeneration *find_generation(const struct store *s, const P
 
 	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack->id, &it)) != NULL;)
 		if (generation != 0 ? g->generation == generation
-				    : g->generation < stack->generation && !g->failed &&
+				    : generation_is_way_back(g, stack->generation) &&
 					      (best == NULL || g->generation > best->generation))
 			best = g;
 	return best;

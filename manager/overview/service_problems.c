@@ -6,6 +6,7 @@
 #include "manager/store/completion.h"
 #include "manager/volumes/history_view.h"
 #include "proto/condition/task.h"
+#include "proto/generation.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/local_data.h"
@@ -298,6 +299,23 @@ static void advise_after_data_change(const struct survey *sv, Pb__Problem *probl
 	offer_release_of_backup(sv, problem, change);
 }
 
+/* Whether the stack has generations, but none that a rollback would return to. */
+static bool has_no_way_back(const struct store *store, uint64_t stack_id)
+{
+	const Pb__Stack *stack =
+		(const Pb__Stack *)store_get(store, PB__KIND__KIND_STACK, stack_id);
+	struct store_iter it = {0};
+
+	if (stack == NULL ||
+	    store_next_generation(store, stack_id, &(struct store_iter){0}) == NULL)
+		return false;
+	for (const Pb__StackGeneration *g;
+	     (g = store_next_generation(store, stack_id, &it)) != NULL;)
+		if (generation_is_way_back(g, stack->generation))
+			return false;
+	return true;
+}
+
 static void check_service(struct survey *sv, const struct condition *c)
 {
 	const Pb__Service *s = c->service;
@@ -318,6 +336,7 @@ static void check_service(struct survey *sv, const struct condition *c)
 		hints.node = store_object_name(PB__KIND__KIND_NODE, node);
 	if (s->update != NULL)
 		hints.failed_task = store_task(sv->store, s->update->failed_task_id);
+	hints.has_no_way_back = has_no_way_back(sv->store, s->stack_id);
 	/* `explain` goes on to list every node's reason. */
 	if (f->kind == FINDING_NO_NODE && f->task != NULL && sv->overview != NULL)
 		hints.closest_fit = describe_closest_fit(sv, f->task);

@@ -168,6 +168,11 @@ static bool is_update_of_stack(const struct condition *c)
 	return stack_of(c->service) != NULL && (u->is_of_stack || is_own);
 }
 
+static bool is_rollback_refused(const struct condition *c, const struct finding_hints *hints)
+{
+	return hints->has_no_way_back && is_update_of_stack(c);
+}
+
 static bool has_logs(const Pb__Task *t)
 {
 	return t != NULL && t->state >= PB__TASK_STATE__TASK_STARTING &&
@@ -201,7 +206,8 @@ void problem_look_before_rollback(Pb__Problem *p, const Pb__Service *s)
 }
 
 /* Returns NULL if the usual step of the finding's row is the best. */
-static char *find_better_step(const struct condition *c, const struct finding *f)
+static char *find_better_step(const struct condition *c, const struct finding *f,
+			      const struct finding_hints *hints)
 {
 	const Pb__Service *s = c->service;
 
@@ -209,6 +215,8 @@ static char *find_better_step(const struct condition *c, const struct finding *f
 		return job_kill_command(s);
 	if (f->kind == FINDING_CONTAINER_PAUSED && spec_follows_compose(s->spec))
 		return compose_command(s, "unpause");
+	if (f->kind == FINDING_UPDATE_PAUSED && is_rollback_refused(c, hints))
+		return NULL;
 	if (f->kind == FINDING_UPDATE_PAUSED && is_update_of_stack(c))
 		return sw_asprintf("swarmctl stack rollback %s", stack_of(s));
 	if (f->kind == FINDING_UPDATE_PAUSED && s->prev_spec != NULL)
@@ -219,7 +227,8 @@ static char *find_better_step(const struct condition *c, const struct finding *f
 }
 
 /* Returns the finding's problem, without its details. */
-static Pb__Problem *new_problem(const struct condition *c, const struct finding *f)
+static Pb__Problem *new_problem(const struct condition *c, const struct finding *f,
+				const struct finding_hints *hints)
 {
 	const Pb__Service *s = c->service;
 	uint64_t n_waiting = c->n_in_phase[PHASE_UNPLACED];
@@ -232,7 +241,7 @@ static Pb__Problem *new_problem(const struct condition *c, const struct finding 
 	bool fails_again = f->kind == FINDING_FAILING && task_recent_restarts(f->task) > 0;
 	Pb__Problem *p = problem_new(
 		&problem_rows[fails_again ? PROBLEM_CRASH_LOOP : rows[f->kind].problem], &words);
-	char *better_step = find_better_step(c, f);
+	char *better_step = find_better_step(c, f, hints);
 
 	if (better_step != NULL)
 		problem_set_next_step(p, better_step);
@@ -241,9 +250,10 @@ static Pb__Problem *new_problem(const struct condition *c, const struct finding 
 	return p;
 }
 
-char *finding_next_step(const struct condition *c, const struct finding *f)
+char *finding_next_step(const struct condition *c, const struct finding *f,
+			const struct finding_hints *hints)
 {
-	sw_automsg Pb__Problem *p = new_problem(c, f);
+	sw_automsg Pb__Problem *p = new_problem(c, f, hints);
 
 	return sw_strdup(p->command);
 }
@@ -287,8 +297,9 @@ static void describe_rollback(Pb__Problem *p, const Pb__UpdateStatus *u, const P
 }
 
 static void describe_stall(Pb__Problem *p, const struct condition *c, const struct finding *f,
-			   const char *node)
+			   const struct finding_hints *hints)
 {
+	const char *node = hints->node ?: "a removed node";
 	int64_t n_minutes = (c->now_ms - f->since_ms) / 60000;
 	const Pb__Service *s = c->service;
 
@@ -300,7 +311,7 @@ static void describe_stall(Pb__Problem *p, const struct condition *c, const stru
 		problem_add_detail(p, "The new task on %s is not prepared yet.", node);
 	problem_add_sentence(p, f->task->message);
 	if (!is_update_without_old_tasks(c, f) || s->prev_spec == NULL ||
-	    s->update->state != PB__UPDATE_STATE__UPDATE_RUNNING)
+	    s->update->state != PB__UPDATE_STATE__UPDATE_RUNNING || is_rollback_refused(c, hints))
 		return;
 	if (is_update_of_stack(c))
 		problem_add_detail(
@@ -322,7 +333,8 @@ static void describe_cause(Pb__Problem *p, const struct condition *c, const stru
 	switch (f->kind) {
 	case FINDING_UPDATE_PAUSED:
 	case FINDING_ROLLBACK_PAUSED:
-		p->can_roll_back = f->kind == FINDING_UPDATE_PAUSED && s->prev_spec != NULL;
+		p->can_roll_back = f->kind == FINDING_UPDATE_PAUSED && s->prev_spec != NULL &&
+				   !is_rollback_refused(c, hints);
 		if (p->can_roll_back && is_update_of_stack(c))
 			msg_set_str(&p->rollback_stack, stack_of(s));
 		point_to_logs(p, c->findings[FINDING_FAILING].task
@@ -344,7 +356,7 @@ static void describe_cause(Pb__Problem *p, const struct condition *c, const stru
 									: hints->closest_fit);
 		break;
 	case FINDING_STALLED:
-		describe_stall(p, c, f, hints->node ?: "a removed node");
+		describe_stall(p, c, f, hints);
 		break;
 	case FINDING_PORT_CLOSED:
 	case FINDING_RUN_FAILED:
@@ -389,7 +401,7 @@ static void describe_cause(Pb__Problem *p, const struct condition *c, const stru
 Pb__Problem *finding_describe(const struct condition *c, const struct finding *f,
 			      const struct finding_hints *hints)
 {
-	Pb__Problem *p = new_problem(c, f);
+	Pb__Problem *p = new_problem(c, f, hints);
 	bool may_cost_replicas = f->kind <= FINDING_STALLED && f->kind != FINDING_LOST_RUN;
 
 	if (may_cost_replicas && c->n_running == 0)

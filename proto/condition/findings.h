@@ -14,17 +14,19 @@ const struct finding *condition_main_finding(const struct condition *c);
 /** Whether something is wrong with the service now, even if it may still pass by itself. */
 bool condition_has_problem(const struct condition *c);
 
-/** Returns the command that the operator should run next. The caller frees it. */
-char *finding_next_step(const struct condition *c, const struct finding *f);
 /** Returns the command that ends the runs of a stack's job. The caller frees it. */
 char *job_kill_command(const Pb__Service *s);
 
-/** What only a manager can add to the description of a finding. Each member may be NULL. */
+/** What the service and its tasks don't say about a finding. Each member may be left out. */
 struct finding_hints {
 	const char *node;            /* the name of the node of the finding's task */
 	const char *closest_fit;     /* a sentence about the node that comes closest to taking it */
 	const Pb__Task *failed_task; /* the one that caused the last rollback */
+	bool has_no_way_back; /* its stack has no generation that a rollback would return to */
 };
+/** Returns the command that the operator should run next. The caller frees it. */
+char *finding_next_step(const struct condition *c, const struct finding *f,
+			const struct finding_hints *hints);
 /** Describes the finding for operators. The caller frees the result. */
 Pb__Problem *finding_describe(const struct condition *c, const struct finding *f,
 			      const struct finding_hints *hints);

@@ -679,7 +679,8 @@ static void a_resumed_update_still_belongs_to_its_deploy(void **state)
 {
 	(void)state;
 	set_up("6");
-	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { }");
+	apply("STACK shop generation: 2; STACK_GENERATION f stack_id: shop generation: 1 spec { };"
+	      "STACK_GENERATION g stack_id: shop generation: 2 spec { }");
 	apply_owned(sw_asprintf("SERVICE other stack_id: shop prev_spec { task { container { } } } "
 				"spec { name: shop_other task { container { mounts { type: "
 				"MOUNT_VOLUME source: shop_new target: \"/new\" } } } } "
@@ -748,7 +749,8 @@ static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(
 {
 	(void)state;
 	set_up("6");
-	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { }");
+	apply("STACK shop generation: 2; STACK_GENERATION f stack_id: shop generation: 1 spec { };"
+	      "STACK_GENERATION g stack_id: shop generation: 2 spec { }");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__DataChange *e = history_need_entry(
 		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
@@ -772,6 +774,24 @@ static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(
 	assert_int_equal(paused->problems[0]->n_choices, 2);
 	assert_string_equal(paused->problems[0]->choices[0]->command,
 			    "swarmctl stack rollback shop");
+	tear_down();
+}
+
+static void a_rollback_is_advised_only_if_it_has_a_target(void **state)
+{
+	(void)state;
+	set_up("6");
+	apply("STACK shop generation: 2; STACK_GENERATION g stack_id: shop generation: 1 spec { };"
+	      "STACK_GENERATION h stack_id: shop generation: 2 failed: true spec { };"
+	      "SERVICE shop prev_spec { } update { state: UPDATE_PAUSED is_of_stack: true }");
+	sw_automsg Pb__OverviewReply *with = status(/* as_leader */ false);
+
+	assert_string_equal(with->problems[0]->command, "swarmctl stack rollback shop");
+	apply("STACK_GENERATION g failed: true");
+	sw_automsg Pb__OverviewReply *without = status(/* as_leader */ false);
+
+	assert_string_equal(without->problems[0]->command, "swarmctl explain shop_db");
+	assert_false(without->problems[0]->can_roll_back);
 	tear_down();
 }
 
@@ -874,6 +894,7 @@ int main(void)
 		cmocka_unit_test(a_late_backup_follows_the_state_of_its_node),
 		cmocka_unit_test(an_update_that_has_lost_its_old_task_is_an_outage_within_seconds),
 		cmocka_unit_test(a_rollback_that_would_hide_data_is_no_next_step),
+		cmocka_unit_test(a_rollback_is_advised_only_if_it_has_a_target),
 		cmocka_unit_test(a_resumed_update_still_belongs_to_its_deploy),
 		cmocka_unit_test(a_restore_is_the_next_step_only_while_no_copy_can_be_reached),
 		cmocka_unit_test(a_service_that_fails_after_a_restore_is_offered_its_earlier_files),
