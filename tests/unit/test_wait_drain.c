@@ -13,6 +13,7 @@
 #include "cli/deploy/wait_owners.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/output/aftermath.h"
+#include "cli/output/way_back.h"
 #include "proto/msg.h"
 #include "tests/unit/frozen_time.h"
 
@@ -100,6 +101,14 @@ void client_cancel_call(struct client *c)
 {
 	(void)c;
 	fake.stream_canceled = true;
+}
+
+/* These stacks all have an earlier generation. data/commands/failed_deploy.txt has one without. */
+bool way_back_is_missing(struct client *client, uint64_t stack_id)
+{
+	(void)client;
+	(void)stack_id;
+	return false;
 }
 
 void client_backoff_sleep(struct sw_backoff *b)
