@@ -5,6 +5,7 @@
 #include "base/id.h"
 #include "base/log.h"
 #include "cli/docker/find.h"
+#include "cli/map/written.h"
 #include "proto/compose_container.h"
 #include "proto/container.h"
 
@@ -62,6 +63,27 @@ static void apply_change(struct request *r, const Pb__Container *c,
 		sw_fail(&r->err, SW_EPRECOND, "%s", changed->change_error);
 }
 
+/*
+ * Once a running container has been renamed, Docker lists its names even for a network without DNS.
+ * Returns the new StandaloneContainer.written, or NULL if that stays. The caller frees it.
+ */
+static char *written_after_rename(const Pb__Container *c, const char *name)
+{
+	const Pb__TaskSpec *spec = c->revision->task;
+	const char *network = spec_is_on_default_bridge(spec) ? "bridge" : spec->network_mode;
+	const char *hostname = spec->container->hostname;
+
+	if (!container_is_up(c) || *network == 0 || *spec->standalone->written == 0)
+		return NULL;
+	sw_autofree char *short_id =
+		sw_asprintf("%.12s", container_id_of(c->assignment->task).text);
+	sw_autostrv char **names = sw_strv_add(sw_strv_add(NULL, name), short_id);
+
+	if (*hostname != 0 && !sw_strv_has(names, hostname))
+		names = sw_strv_add(names, hostname);
+	return written_with_dns_names(spec->standalone->written, network, names);
+}
+
 void change_name(struct request *r)
 {
 	const Pb__Container *c = find_changeable_container(r, r->name_from_url);
@@ -72,6 +94,12 @@ void change_name(struct request *r)
 
 	if (service_name == NULL)
 		return;
+	sw_autofree char *written = written_after_rename(c, name);
+
+	if (written != NULL) {
+		change.written = written;
+		change.n_changes = c->revision->task->standalone->n_changes;
+	}
 	change.name = name;
 	change.service_name = service_name;
 	apply_change(r, c, &change, NULL);

@@ -95,6 +95,18 @@ char *written_after_update(const char *written, const json_t *request)
 	return json_dumps(j, JSON_COMPACT | JSON_SORT_KEYS);
 }
 
+char *written_with_dns_names(const char *written, const char *network, char *const *names)
+{
+	sw_autojson json_t *j = json_loads(written, 0, NULL) ?: json_object();
+	sw_autofree char *path = sw_asprintf(ENDPOINTS ".%s.DNSNames", network);
+	json_t *list = json_array();
+
+	for (; *names != NULL; names++)
+		json_array_append_new(list, sanitized_json_string(*names));
+	set_json_at_path(j, path, list);
+	return json_dumps(j, JSON_COMPACT | JSON_SORT_KEYS);
+}
+
 json_int_t written_cpu_quota(const char *written)
 {
 	sw_autojson json_t *j = json_loads(written, 0, NULL);

@@ -11,6 +11,8 @@
 char *written_from_request(const json_t *request, char *const *unread_paths);
 /** Returns a copy of `written` with the changes in the request's HostConfig. The caller frees it. */
 char *written_after_update(const char *written, const json_t *request);
+/** Returns a copy of `written` in which the network's endpoint has these DNSNames. The caller frees it. */
+char *written_with_dns_names(const char *written, const char *network, char *const *names);
 /** Returns 0 if the client gave no quota, and a negative number if it has lifted the quota. */
 json_int_t written_cpu_quota(const char *written);
 /** Corrects the result of `inspect`. `written` may be empty. */
