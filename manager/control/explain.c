@@ -17,6 +17,7 @@
 #include "manager/store/completion.h"
 #include "manager/volumes/status.h"
 #include "proto/condition/legacy.h"
+#include "proto/condition/next_try.h"
 #include "proto/condition/task.h"
 #include "proto/device_request.h"
 #include "proto/msg.h"
@@ -190,7 +191,7 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 		t->slot != 0 ? sw_asprintf("%s.%u", service_name(store, t), t->slot)
 			     : sw_asprintf("%s.%s", service_name(store, t), explanation->node);
 	explanation->state = t->state;
-	explanation->message = sw_strdup(t->message);
+	explanation->message = task_message_at(t, sw_wall_ms());
 	explanation->waiting_for = sw_strdup(wait_reason(store, t));
 	explanation->failing = task_is_failing(t);
 	explanation->exit_ms = explanation->failing ? task_failed_exit_ms(t) : 0;
@@ -204,11 +205,12 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task *t)
 {
 	const char *reason = wait_reason(c->env.store, t);
+	sw_autofree char *message = task_message_at(t, sw_wall_ms());
 	Pb__ExplainTask *explanation;
 
 	for (size_t i = 0; i < reply->n_tasks; i++) {
 		explanation = reply->tasks[i];
-		if (explanation->state == t->state && sw_streq(explanation->message, t->message) &&
+		if (explanation->state == t->state && sw_streq(explanation->message, message) &&
 		    sw_streq(explanation->waiting_for, reason)) {
 			explanation->similar_tasks++;
 			return;

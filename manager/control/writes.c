@@ -39,7 +39,8 @@ struct write_op {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	const struct ctl_write_method *write_method;
 	ProtobufCMessage *request, *reply;
-	char *actor; /* the caller's name, recorded in events */
+	char *actor;       /* the caller's name, recorded in events */
+	bool is_from_node; /* what a node reports is the cluster's own doing, and has no actor */
 	enum rpc_role role;
 	uint64_t arrival; /* its number in the order of deploys, unless it has a turn */
 	char *stack; /* the one that it deploys or removes, as of the last attempt; may be NULL */
@@ -218,7 +219,8 @@ static void op_attempt(struct write_op *op)
 		c->n_writes_in_flight++;
 		events_record_changes(tx, c->env.proposer.rand);
 		event_owners_record(tx);
-		events_set_actor(tx, op->actor);
+		if (!op->is_from_node)
+			events_set_actor(tx, op->actor);
 		c->env.proposer.propose(c->env.proposer.arg, tx, op_on_proposal_result, op);
 	}
 	store_tx_free(tx);
@@ -246,6 +248,7 @@ void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMes
 	op->stream = s;
 	op->write_method = w;
 	op->role = rpc_stream_peer(s)->role;
+	op->is_from_node = rpc_stream_peer(s)->node_id != 0;
 	op->arrival = overtaking_note_arrival(c);
 	op->request = msg_clone(request);
 	op->actor = sw_strdup(rights_of_call(c->env.store, s).name);

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/event_attributes.h"
+#include "proto/condition/next_try.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/msg_diff.h"
@@ -25,9 +26,9 @@ enum {
 struct draft {
 	const struct store_object *old, *new;
 	int64_t now_ms;
-	const char *action;    /* NULL if there is nothing to report */
-	const char *message;   /* may point into `old` or `new` */
-	char message_buf[160]; /* used as the message if `message` is NULL */
+	const char *action;                      /* NULL if there is nothing to report */
+	const char *message;                     /* may point into `old` or `new` */
+	char message_buf[MESSAGE_MAX_BYTES + 1]; /* used as the message if `message` is NULL */
 };
 
 /* ---- events for a changed object ---- */
@@ -110,7 +111,11 @@ static void draft_task_update(const struct store_object *old, const struct store
 		draft->action = "unhealthy";
 	else if (reports_exit(before, after, draft->now_ms))
 		draft->action = "exit";
-	draft->message = after->message;
+	if (draft->action == NULL)
+		return;
+	sw_autofree char *message = task_message_at(after, draft->now_ms);
+
+	snprintf(draft->message_buf, sizeof draft->message_buf, "%s", message);
 }
 
 /* A renewal is the only change that an operator can have. */

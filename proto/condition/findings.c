@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/condition/legacy.h"
+#include "proto/condition/next_try.h"
 #include "proto/condition/problems.h"
 #include "proto/condition/progress.h"
 #include "proto/condition/sentences.h"
@@ -273,16 +274,25 @@ static void describe_failing_task(Pb__Problem *p, const Pb__Task *t)
 	uint32_t n_restarts = task_recent_restarts(t);
 	bool is_trying_again = *t->message == 0 || (task_awaits_health(t) && *t->last_exit != 0 &&
 						    !task_is_left_unhealthy(t));
-	const char *cause = is_trying_again ? t->last_exit : t->message;
+	sw_autofree char *message = task_message_without_delay(t);
+	const char *cause = is_trying_again ? t->last_exit : message;
 
 	point_to_logs(p, t);
 	if (n_restarts == 0) {
-		problem_add_sentence(p, t->message);
+		problem_add_sentence(p, message);
 		return;
 	}
 	p->since_ms = 0; /* only the latest failure has a time */
 	problem_add_detail(p, "%u restart%s so far%s%s%s", n_restarts, n_restarts == 1 ? "" : "s",
 			   *cause != 0 ? ": " : "", cause, sw_ends_with(cause, ".") ? "" : ".");
+}
+
+static void describe_next_try(Pb__Problem *p, const Pb__Task *t, int64_t now_ms)
+{
+	sw_autofree char *next_try = task_describe_next_try(t, now_ms);
+
+	if (next_try != NULL)
+		problem_add_sentence(p, next_try);
 }
 
 /* `failed` is the task that caused the rollback, or NULL if that is not known. */
@@ -349,6 +359,7 @@ static void describe_cause(Pb__Problem *p, const struct condition *c, const stru
 	case FINDING_HOOK_FAILED:
 	case FINDING_FAILING:
 		describe_failing_task(p, t);
+		describe_next_try(p, t, c->now_ms);
 		break;
 	case FINDING_NO_GRANT:
 	case FINDING_NO_NODE:
@@ -409,7 +420,13 @@ Pb__Problem *finding_describe(const struct condition *c, const struct finding *f
 	p->since_ms = f->since_ms;
 	p->service_id = c->service->id;
 	describe_cause(p, c, f, hints);
-	if (may_cost_replicas) {
+	/* That all its tasks are running would contradict the title. */
+	bool is_between_failures = f->kind == FINDING_CRASH_LOOP && task_is_up(f->task) &&
+				   c->n_running >= c->n_desired;
+
+	if (is_between_failures) {
+		problem_add_detail(p, "It has been started again, but has yet to stay up.");
+	} else if (may_cost_replicas) {
 		sw_autofree char *count =
 			format_count_with_verb(c->n_running, c->n_desired, "task");
 

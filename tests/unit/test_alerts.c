@@ -232,8 +232,9 @@ static void followers_list_the_troubles_of_the_leader(void **state)
 
 static void a_slow_crash_loop_is_one_alert(void **state)
 {
-	const char *begin = "begin web keeps failing: 3 restarts so far: crash. The only task is "
-			    "running. Next step: swarmctl service logs web\n";
+	const char *begin =
+		"begin web keeps failing: 3 restarts so far: crash. It has been started "
+		"again, but has yet to stay up. Next step: swarmctl service logs web\n";
 
 	(void)state;
 	put_task("");

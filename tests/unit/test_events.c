@@ -175,6 +175,28 @@ static void the_event_for_an_unhealthy_or_failed_task_gives_the_reason(void **st
 	assert_string_equal(last_event(f)->name, "?.3"); /* the task has no service */
 }
 
+static void the_event_of_an_exit_says_when_the_next_try_is(void **state)
+{
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
+
+	store_tx_create(
+		tx, PB__KIND__KIND_TASK,
+		msg_text_read(&pb__task__descriptor,
+			      "id: 9 state: TASK_RUNNING desired: TASK_RUNNING restarts: 7"));
+	commit(f, tx);
+	tx = store_tx_new(f->store, f->now_ms);
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
+
+	msg_text_edit(t, "restarts: 8 restarting: true "
+			 "message: \"non-zero exit (1); restart 8 has a delay of 131.7 s\"");
+	t->last_exit_ms = f->now_ms;
+	commit(f, tx);
+	assert_string_equal(last_event(f)->action, "exit");
+	assert_string_equal(last_event(f)->message,
+			    "non-zero exit (1); the next try is in 2 minutes");
+}
+
 static void excess_events_in_a_transaction_are_summarized(void **state)
 {
 	struct fixture *f = *state;
@@ -262,6 +284,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_event_for_an_unhealthy_or_failed_task_gives_the_reason, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(the_event_of_an_exit_says_when_the_next_try_is,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(excess_events_in_a_transaction_are_summarized,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),

@@ -686,6 +686,42 @@ static void a_single_restart_is_reported_in_the_singular(void **state)
 			    "1 restart so far. 1 of 2 tasks is running. swarmctl service logs web");
 }
 
+/* `exit_age_ms` is negative if the node's clock is ahead. */
+static void put_task_awaiting_restart(int64_t exit_age_ms, const char *delay)
+{
+	sw_autofree char *fields =
+		sw_asprintf("desired: TASK_RUNNING state: TASK_RUNNING restarting: true restarts: "
+			    "8 last_exit_ms: %lld "
+			    "message: \"non-zero exit (1); restart 8 has a delay of %s s\"",
+			    (long long)(fixture.now_ms - exit_age_ms), delay);
+
+	put_task(2, 2, 2, NEW_REV, fields);
+}
+
+static void a_crash_loop_says_when_the_next_try_is(void **state)
+{
+	static const struct {
+		int64_t exit_age_ms;
+		const char *delay, *next_try;
+	} cases[] = {
+		{0, "131.7", "in 2 minutes"},
+		{90000, "131.7", "in 40 s"},
+		{140000, "131.7", "due now"},
+		{-3600000, "5.0", "in 5 s"},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		sw_autofree char *expected = sw_asprintf(
+			"8 restarts so far: non-zero exit (1). The next try is %s. 1 of 2 tasks is "
+			"running. swarmctl service logs web",
+			cases[i].next_try);
+
+		put_task_awaiting_restart(cases[i].exit_age_ms, cases[i].delay);
+		assert_string_equal(details_text(), expected);
+	}
+}
+
 /* The fixture has no scheduler, so the overview cannot work out why a task does not fit. */
 static void waiting_tasks_show_their_own_message_if_there_is_no_scheduler(void **state)
 {
@@ -789,6 +825,7 @@ int main(void)
 		TEST(a_problem_on_a_ready_node_does_not_mention_lost_tasks),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
 		TEST(a_single_restart_is_reported_in_the_singular),
+		TEST(a_crash_loop_says_when_the_next_try_is),
 		TEST(waiting_tasks_show_their_own_message_if_there_is_no_scheduler),
 		TEST(a_problem_states_its_cause_and_suggests_a_command),
 		TEST(only_failures_of_tasks_that_are_still_needed_are_shown),
