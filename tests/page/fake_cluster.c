@@ -2,7 +2,9 @@
  * A manager for the dashboard's tests. Its store, orchestration logic and operator API are real,
  * but its nodes are simulated. There is no Raft, so proposals are applied directly. No containers
  * are started. Instead, each task is immediately reported as running. To make a task fail, set
- * BROKEN=1 as its first environment variable. SIGUSR1 stops the heartbeats of one node.
+ * BROKEN=1 as its first environment variable. With CRASHING=1, it instead exits and awaits its
+ * eighth restart. SIGUSR1 stops the heartbeats of one node. SIGUSR2 makes a node join, whose
+ * processor is full, and ends a backup of the volume shop_data.
  *
  *	fake_cluster SOCKET NODES ZONES
  *
@@ -10,10 +12,12 @@
  */
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/id.h"
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/control.h"
+#include "manager/store/events.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
 #include "proto/methods.h"
@@ -22,6 +26,7 @@
 #include "tests/page/fake_past.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 enum { N_MANAGERS = 3, NODE_ID_TO_SILENCE = 20, TICK_MS = 200 };
 #define NODE_MEMORY_BYTES (UINT64_C(64) << 30)
@@ -31,6 +36,9 @@ static struct {
 	struct leader *leader;
 	struct sw_rand rand;
 	uint64_t n_nodes;
+	unsigned n_zones;
+	size_t n_managers;
+	uint64_t busy_node_id;            /* 0 until SIGUSR2 */
 	uint64_t silent_node_id;          /* 0 until SIGUSR1 */
 	struct ordered_map changed_tasks; /* the tasks that have changed since the last tick */
 } cluster;
@@ -45,20 +53,21 @@ static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 }
 
 /* Nodes are assigned to zones in turn. Each region has five zones, such as "fra-a" to "fra-e". */
-static void add_node(struct store_tx *tx, uint64_t id, unsigned n_zones)
+static Pb__Node *add_node(struct store_tx *tx, uint64_t id)
 {
 	static const char *const regions[] = {"fra", "ams", "lon", "mad", "par", "waw"};
-	unsigned zone = (unsigned)(id - 1) % n_zones,
-		 number_in_zone = (unsigned)(id - 1) / n_zones + 1;
+	unsigned zone = (unsigned)(id - 1) % cluster.n_zones,
+		 number_in_zone = (unsigned)(id - 1) / cluster.n_zones + 1;
 	sw_autofree char *zone_name =
 		sw_asprintf("%s-%c", regions[zone / 5 % SW_COUNT(regions)], 'a' + zone % 5);
 	Pb__Node *n = msg_new(&pb__node__descriptor);
 
 	n->id = id;
 	n->state = PB__NODE_STATE__NODE_READY;
-	n->raft_id = id <= N_MANAGERS ? id : 0;
+	n->raft_id = id <= cluster.n_managers ? id : 0;
 	n->spec = msg_new(&pb__node_spec__descriptor);
-	n->role = n->spec->role = id <= N_MANAGERS ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
+	n->role = n->spec->role =
+		id <= cluster.n_managers ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
 	msg_kv_set(&n->spec->labels, &n->spec->n_labels, "zone", zone_name);
 	if (number_in_zone >= 6 && number_in_zone <= 8)
 		msg_kv_set(&n->spec->labels, &n->spec->n_labels, "disk", "ssd");
@@ -69,10 +78,10 @@ static void add_node(struct store_tx *tx, uint64_t id, unsigned n_zones)
 	n->description->resources = msg_new(&pb__resources__descriptor);
 	n->description->resources->nano_cpus = 16000000000;
 	n->description->resources->memory = NODE_MEMORY_BYTES;
-	store_tx_create(tx, PB__KIND__KIND_NODE, n);
+	return store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-static void create_cluster(unsigned n_zones)
+static void create_cluster(void)
 {
 	struct store_tx *tx = store_tx_new(cluster.store, sw_wall_ms());
 	Pb__Cluster *c = msg_new(&pb__cluster__descriptor);
@@ -85,7 +94,7 @@ static void create_cluster(unsigned n_zones)
 	msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 	for (uint64_t id = 1; id <= cluster.n_nodes; id++)
-		add_node(tx, id, n_zones);
+		add_node(tx, id);
 	SW_ASSERT(apply_tx(tx, NULL) == 0);
 	store_tx_free(tx);
 }
@@ -113,7 +122,17 @@ static void report_task_status(const Pb__Task *t)
 		status.state = PB__TASK_STATE__TASK_FAILED;
 		status.message = (char *)"exited with code 1";
 	}
-	if (status.state > t->state)
+	bool crashes = t->state == PB__TASK_STATE__TASK_RUNNING && task_counts_as_replica(t) &&
+		       t->restarts == 0 && c->n_env > 0 && sw_streq(c->env[0], "CRASHING=1");
+
+	if (crashes) {
+		status.restarting = true;
+		status.restarts = status.exits = 8;
+		status.last_exit_ms = status.time_ms;
+		status.last_exit = (char *)"exit status 1";
+		status.message = (char *)"non-zero exit (1); restart 8 has a delay of 1310.7 s";
+	}
+	if (status.state > t->state || crashes)
 		leader_record_status(cluster.leader, t->node_id, &status);
 }
 
@@ -159,6 +178,8 @@ static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		u->host = msg_new(&pb__host_usage__descriptor);
 		u->host->cpu_total = sw_mono_ms();
 		u->host->cpu_busy = u->host->cpu_total * (20 + node_hash % 41) / 100;
+		if (u->node_id == cluster.busy_node_id)
+			u->host->cpu_busy = u->host->cpu_total;
 		u->host->memory_used = NODE_MEMORY_BYTES * (30 + node_hash % 37) / 100;
 		u->host->disk_total = 100;
 		u->host->disk_used = 15 + node_hash % 29;
@@ -167,10 +188,50 @@ static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	rpc_stream_reply(s, &reply->base);
 }
 
+static void commit_with_events(struct store_tx *owned_tx)
+{
+	events_record_changes(owned_tx, &cluster.rand);
+	SW_ASSERT(apply_tx(owned_tx, NULL) == 0);
+	store_tx_free(owned_tx);
+}
+
+/* Like a real node, it gets its record first, and tells its name once it has connected. */
+static uint64_t join_node(void)
+{
+	uint64_t id = ++cluster.n_nodes;
+	struct store_tx *tx = store_tx_new(cluster.store, sw_wall_ms());
+	Pb__Node *n = add_node(tx, id);
+	Pb__NodeDescription *description = take_ptr(&n->description);
+
+	n->state = PB__NODE_STATE__NODE_UNKNOWN;
+	commit_with_events(tx);
+	tx = store_tx_new(cluster.store, sw_wall_ms());
+	n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
+	n->description = description;
+	n->state = PB__NODE_STATE__NODE_READY;
+	commit_with_events(tx);
+	return id;
+}
+
+static void end_backup(void)
+{
+	struct store_tx *tx = store_tx_new(cluster.store, sw_wall_ms());
+
+	events_add(tx, &cluster.rand,
+		   &(struct event){"volume", "backup", sw_id_new(&cluster.rand), "shop_data",
+				   "snapshot 4f0c2a9e is in vault"});
+	commit_with_events(tx);
+}
+
 static void cluster_on_signal(uv_signal_t *s, int signum)
 {
-	(void)s, (void)signum;
-	cluster.silent_node_id = NODE_ID_TO_SILENCE;
+	(void)s;
+	if (signum == SIGUSR1) {
+		cluster.silent_node_id = NODE_ID_TO_SILENCE;
+		return;
+	}
+	cluster.busy_node_id = join_node();
+	end_backup();
 }
 
 /* ---- stand-ins for Raft and the rest of the manager ---- */
@@ -193,13 +254,13 @@ static int64_t get_wall_ms(void *arg)
 static size_t list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	(void)arg, (void)cap;
-	for (size_t i = 0; i < N_MANAGERS; i++) {
+	for (size_t i = 0; i < cluster.n_managers; i++) {
 		pb__manager_status__init(&out[i]);
 		out[i].node_id = out[i].raft_id = i + 1;
 		out[i].leader = i == 0;
 		out[i].reachable = true;
 	}
-	return N_MANAGERS;
+	return cluster.n_managers;
 }
 
 int main(int argc, char **argv)
@@ -219,7 +280,7 @@ int main(int argc, char **argv)
 	struct rpc_server *server;
 	struct sw_timer tick;
 	struct sw_error err;
-	uv_signal_t sigusr1_handle;
+	uv_signal_t sigusr1_handle, sigusr2_handle;
 	uint64_t n_zones;
 
 	if (argc != 4 || !sw_parse_u64(argv[2], 1000000, &cluster.n_nodes) ||
@@ -232,7 +293,9 @@ int main(int argc, char **argv)
 	env.store = cluster.store = store_new();
 	env.leader = cluster.leader = leader_new(cluster.store, 1);
 	store_watch(cluster.store, &watcher);
-	create_cluster((unsigned)n_zones);
+	cluster.n_zones = (unsigned)n_zones;
+	cluster.n_managers = MIN(cluster.n_nodes, N_MANAGERS);
+	create_cluster();
 	leader_begin_term(cluster.leader, sw_mono_ms());
 	tables[0].arg = control_new(&env);
 	server = rpc_server_new(env.loop, &(struct rpc_server_options){.tables = tables});
@@ -241,6 +304,8 @@ int main(int argc, char **argv)
 	sw_timer_set(&tick, 0);
 	uv_signal_init(env.loop, &sigusr1_handle);
 	uv_signal_start(&sigusr1_handle, cluster_on_signal, SIGUSR1);
+	uv_signal_init(env.loop, &sigusr2_handle);
+	uv_signal_start(&sigusr2_handle, cluster_on_signal, SIGUSR2);
 	puts("ready");
 	fflush(stdout);
 	return uv_run(env.loop, UV_RUN_DEFAULT);

@@ -10,8 +10,8 @@
  *	before 2 d	an exit every ten minutes, for a week
  *
  * A service writes a line every minute, and a route gets a request every ten seconds. A name that
- * contains "cart" has no past. For one that contains "store", History is refused as by an older
- * release.
+ * contains "cart" has no past, and one that contains "young" has only the last six minutes. For one
+ * that contains "store", History is refused as by an older release.
  */
 #include "tests/page/fake_past.h"
 
@@ -89,7 +89,8 @@ static uint64_t value_at(const struct figure *f, int64_t time_ms, int64_t step_m
 	}
 }
 
-static Pb__HistorySeries *new_series(const struct figure *f, const Pb__HistoryReply *reply)
+static Pb__HistorySeries *new_series(const struct figure *f, const Pb__HistoryReply *reply,
+				     bool is_young)
 {
 	Pb__HistorySeries *s = msg_new(&pb__history_series__descriptor);
 	int64_t step_ms = (int64_t)reply->step_ms;
@@ -101,6 +102,8 @@ static Pb__HistorySeries *new_series(const struct figure *f, const Pb__HistoryRe
 		int64_t time_ms = reply->since_ms + i * step_ms;
 		bool is_isolated = time_ms <= ago(18 * HOUR) && ago(18 * HOUR) < time_ms + step_ms;
 
+		if (is_young && (time_ms + step_ms <= ago(6 * MINUTE) || time_ms >= ago(0)))
+			continue;
 		if (time_ms < ago(20 * HOUR) || time_ms >= ago(16 * HOUR) || is_isolated) {
 			s->steps[s->n_steps++] = i;
 			s->values[s->n_values++] = value_at(f, time_ms, step_ms);
@@ -128,11 +131,16 @@ static void add_mark(Pb__History *h, const Pb__HistoryReply *reply, const char *
 static Pb__History *new_history(const Pb__HistoryRequest *request, const Pb__HistoryReply *reply)
 {
 	Pb__History *h = msg_new(&pb__history__descriptor);
+	bool is_young = strstr(request->names[0], "young") != NULL;
 
 	msg_set_str(&h->name, request->names[0]);
 	for (size_t i = 0; i < SW_COUNT(figures); i++)
 		if (figures[i].kind == request->kind)
-			msg_add(&h->series, &h->n_series, new_series(&figures[i], reply));
+			msg_add(&h->series, &h->n_series, new_series(&figures[i], reply, is_young));
+	if (is_young) {
+		add_mark(h, reply, "deploy", ago(6 * MINUTE) - 20000, 0, "ann created it");
+		return h;
+	}
 	for (int64_t time_ms = ago(9 * DAY); time_ms < ago(2 * DAY); time_ms += 10 * MINUTE)
 		add_mark(h, reply, "exit", time_ms, 0, "web.1 exited with code 1");
 	add_mark(h, reply, "deploy", ago(10 * HOUR), 0, "ann deployed shop/web:4.12.0");

@@ -120,9 +120,8 @@ async function testProjectHeading(page) {
 		await viewersPage.clickService('blog_db');
 		await viewersPage.keyboard.press('v');
 		await viewersPage.waitForVisible('.generations tr', /d1.*by ann.*restored blog/);
-		await viewersPage.clickButton('Undo d1…');
-		await viewersPage.waitForVisible('dialog', /This context is read-only.*swarmctl stack undo blog d1/);
-		assert.equal(await viewersPage.countElements('dialog .primary'), 0);
+		await viewersPage.waitForVisible('.generations code', 'swarmctl stack undo blog d1');
+		assert.equal(await viewersPage.countElements('[aria-label="Undo d1…"]'), 0);
 		await viewersPage.close();
 	});
 	await step('an undo shows its plan, detects a concurrent change, and returns the data', async () => {
@@ -267,15 +266,17 @@ async function testAccess(page, server) {
 		await screenshotAndCheckAccessibility(wrongKeyPage, 'wrong-key');
 		await wrongKeyPage.close();
 	});
-	await step('in read-only mode, a dialog shows the swarmctl command instead of a confirm button', async () => {
+	await step('in read-only mode, a node has no buttons, and a plan has its command instead of a confirm button', async () => {
 		for (const readOnlyServer of [await startDashboard(),
 			await swarmctl('--context', 'viewer').startDashboard('--write')]) {
 			const readOnlyPage = await newPage(readOnlyServer.link);
 
 			await readOnlyPage.click('.node[aria-label^=n2]');
-			await readOnlyPage.clickButton('Drain…');
-			await readOnlyPage.waitForVisible('dialog',
-				/read-only.*swarmctl node update --availability drain n2/);
+			await readOnlyPage.waitForVisible('.pane h3', 'Ready');
+			assert.equal(await readOnlyPage.countElements('.pane button'), 0);
+			await readOnlyPage.clickService('shop_web');
+			await readOnlyPage.clickButton('Preview a rollback');
+			await readOnlyPage.waitForVisible('dialog', /read-only.*swarmctl service rollback shop_web/);
 			assert.equal(await readOnlyPage.countElements('dialog .primary'), 0);
 			await readOnlyPage.close();
 		}
@@ -405,7 +406,7 @@ async function testHistory() {
 		await page.waitForVisible('.facts', /1 exit, at \w+ \d+ [\d:]+: exit status 3.*https:\/\/past.test → port 80/);
 		await screenshotAndCheckAccessibility(page, 'why-route');
 		await page.getByRole('tab', { name: 'history' }).click();
-		await page.waitForVisible('.ranges [aria-pressed=true]', '1 h'); // a young cluster has no more to show
+		await page.waitForVisible('.plots .controls span', 'Since the first sample');
 		await reloadUntil('[data-metric=memory_limit]', '64 MiB');
 		await reloadUntil('.mark-list', /exit status 3.*past_web was created by ann/);
 		await page.click('.mark-list button:has(.failing)');

@@ -1,7 +1,11 @@
-"""Opens the dashboard of a simulated cluster in Chromium. Its services must appear, with no error in the console."""
+"""
+Opens the dashboard of a simulated cluster in Chromium, read-only and then with --write. Each of CHECKS must come true,
+with no error in the console.
+"""
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -9,11 +13,50 @@ import tempfile
 import time
 
 TIMEOUT_S = 600
-STACK = {"services": {name: {"image": "app:1", "deploy": {"replicas": 2}} for name in ("db", "web")}}
-EXPECTED = ["All 4 tasks are running.", ["shop_db", "shop_web"], 4]
-READ_PAGE = """[document.querySelector('h1')?.textContent,
-    [...document.querySelectorAll('.service[data-name]')].map(service => service.dataset.name).sort(),
-    document.querySelectorAll('.cell .block.running').length]"""
+CHECK_TIMEOUT_S = int(os.environ.get("CHECK_TIMEOUT_S", "120"))
+DESKTOP, PHONE = 1440, 390
+STACK = {"services": {
+    "db": {"image": "app:1", "environment": ["CRASHING=1"]},
+    "young": {"image": "app:1", "x-http": "shop.test:80", "deploy": {"replicas": 2}},
+}}
+HELPERS = """
+    var all = selector => [...document.querySelectorAll(selector)].filter(element => element.checkVisibility());
+    var texts = selector => all(selector).map(element => element.textContent).join('|');
+    var width = selector => all(selector).reduce((total, element) => total + element.offsetWidth, 0);
+    var press = (selector, text = '') =>
+        all(selector).find(element => element.textContent.startsWith(text) && element.ariaSelected !== 'true')?.click();
+"""
+# Each is: what it shows, the window's width, a script, and a pattern that the script's whole value must match.
+CHECKS = [
+    ("the services appear", DESKTOP, "[texts('.service .name'), all('.cell .block.running').length]",
+     r"shop_db\|shop_young,2"),
+    ("an alert says when the next try is", DESKTOP, "texts('.alert-box p')",
+     r".*8 restarts so far: non-zero exit \(1\)\.\|The next try is in \d+ minutes\..*"),
+    ("each node's bar has a figure", DESKTOP, "texts('.usage.cpu .meter')", r"\d\d%\|100%"),
+    ("a full processor is explained", DESKTOP, "texts('#board > p')", r"More than 85% in use: CPU on fra-a-02 \(100%\)\."),
+    ("a new node is named", DESKTOP, "texts('.event-list li > span')", r"(.*\|)?node fra-a-02 created(\|.*)?"),
+    ("further events do not read as people", DESKTOP, "texts('.event-list li > span')",
+     r".*stack shop created, by root \(with \d related events\).*"),
+    ("the timeline labels a deploy, a crash and a backup", DESKTOP,
+     "['deploy', 'failure', 'backup'].map(name => texts(`.point.${name}`))", r"deployed,db\.1 exited,backup"),
+    ("the events have more room than the timeline", DESKTOP, "width('.event-list') > width('.timeline')", "true"),
+    ("the legend explains the dot before a node", DESKTOP, "texts('.legend span:has(.manager-ring)')", r"leader\|manager"),
+    ("a row shows its route", DESKTOP, "all('.service').map(row => row.textContent.includes('shop.test'))", "false,true"),
+    ("the tasks under Why have a heading", DESKTOP, "press('.service', 'shop_young'), texts('.version > :first-child')",
+     "Tasks of app:1"),
+    ("a read-only page offers no change", DESKTOP, "texts('.page-header button, #details button')",
+     r"read-only\|\|why\|history\|logs\|versions\|Back to the last hour"),
+    ("a phone says that it is read-only", PHONE, "texts('.page-header button')", r"read-only\|"),
+    ("a new service's plots begin with its first sample", DESKTOP,
+     "press('[role=tab]', 'history'), width('.gap') < width('.canvas') / 2", "true"),
+    ("a chosen range is shown in full", DESKTOP, "press('.ranges button', '1 h'), width('.gap') > width('.canvas') * .8",
+     "true"),
+]
+CHECKS_WITH_WRITE = [
+    ("a page that may write offers changes", PHONE,
+     "press('.service[aria-selected=false]', 'shop_young'), texts('.page-header button, #details button')",
+     r"Deploy…\|read-write\|.*\|command\|.*\|Scale…"),
+]
 
 
 class Browser:
@@ -69,7 +112,19 @@ def first_line(process):
     return process.stdout.readline().decode().strip() or sys.exit(f"FAIL {process.args[0]} exited")
 
 
-def check_page(link, directory):
+def run_check(browser, description, width, script, pattern):
+    browser.call("Emulation.setDeviceMetricsOverride", width=width, height=900, deviceScaleFactor=1, mobile=False)
+    deadline = time.monotonic() + CHECK_TIMEOUT_S
+    while not re.fullmatch(pattern, shown := browser.evaluate(f"{HELPERS} String(({script}))")):
+        if time.monotonic() > deadline:
+            print(f"FAIL {description}: expected {pattern}, but the page shows {shown!r}", flush=True)
+            return False
+        time.sleep(0.2)
+    print(f"ok   {description}", flush=True)
+    return True
+
+
+def check_pages(checks_by_link, directory):
     options = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
                "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--log-level=3",
                "--force-prefers-reduced-motion", "--no-startup-window", f"--user-data-dir={directory}/browser",
@@ -77,33 +132,33 @@ def check_page(link, directory):
     if os.geteuid() == 0:
         options.append("--no-sandbox")
     with running("sh", "-c", 'exec chromium --remote-debugging-pipe "$@" 3<&0 4>&1 >&2', "sh", *options) as process:
-        browser, shown = Browser(process), None
-        browser.open(link)
-        while shown != EXPECTED:
-            time.sleep(0.5)
-            previous, shown = shown, browser.evaluate(READ_PAGE)
-            if shown != previous:
-                print(f"     the page shows {shown}", flush=True)
-        browser.evaluate("document.fonts.ready.then(() => new Promise(requestAnimationFrame))")  # for late errors
-        browser.session = {}
+        browser, results = Browser(process), []
+        for link, checks in checks_by_link.items():
+            browser.open(link)
+            results += [run_check(browser, *check) for check in checks]
+            browser.evaluate("document.fonts.ready.then(() => new Promise(requestAnimationFrame))")  # for late errors
+            browser.session = {}
         browser.call("Browser.close")
         process.stdout.read()
-    print("ok   the page shows the cluster's services, and the console has no error")
+    if not all(results):
+        sys.exit(1)
+    print("ok   the console has no error")
 
 
 def main():
     programs = os.environ["SWARM_BIN"]
-    signal.signal(signal.SIGALRM, lambda *_: sys.exit(f"FAIL timed out; the page should show {EXPECTED}"))
+    signal.signal(signal.SIGALRM, lambda *_: sys.exit("FAIL timed out"))
     signal.alarm(TIMEOUT_S)
     with (tempfile.TemporaryDirectory(prefix="swarm-page.", ignore_cleanup_errors=True) as directory,
-          running(f"{programs}/fake_cluster", f"{directory}/manager.sock", "3", "1") as manager):
+          running(f"{programs}/fake_cluster", f"{directory}/manager.sock", "1", "1") as manager):
         os.environ.update(HOME=directory, XDG_CONFIG_HOME=directory, TMPDIR=directory)
         swarmctl = [f"{programs}/swarmctl", "--run-dir", directory]
         first_line(manager)
         subprocess.run([*swarmctl, "stack", "deploy", "-d", "--resolve-image", "never", "-c", "-", "shop"],
                        input=json.dumps(STACK), text=True, check=True)
-        with running(*swarmctl, "dashboard") as dashboard:
-            check_page(first_line(dashboard), directory)
+        manager.send_signal(signal.SIGUSR2)
+        with running(*swarmctl, "dashboard") as read_only, running(*swarmctl, "dashboard", "--write") as writable:
+            check_pages({first_line(read_only): CHECKS, first_line(writable): CHECKS_WITH_WRITE}, directory)
 
 
 if __name__ == "__main__":

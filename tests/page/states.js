@@ -183,7 +183,38 @@ async function testTenThousandNodes() {
 	});
 }
 
+/** @type {(nodeCount: number) => Promise<void>} */
+async function testReadOnlyPage(nodeCount) {
+	const { manager, ctl, deploy, startDashboard } = await startSimulatedCluster(nodeCount - 1, 1);
+	const page = await newPage((await startDashboard()).link);
+
+	await step(`with ${nodeCount} nodes, the page shows a crash, a backup, a full processor and a new service`, async () => {
+		deploy('shop', { services: {
+			db: { image: 'postgres:17.2', environment: ['CRASHING=1'] },
+			young: { ...replicatedService('shop/web:4.12.0', 2 * nodeCount), 'x-http': 'shop.test:80', ports: ['8080:80'] },
+		} });
+		ctl('service', 'create', '-d', '--no-resolve-image', '--name', 'wiki', '--http', 'wiki.test:80', 'wiki:3');
+		manager.kill('SIGUSR2');
+		await page.waitForVisible('.nearly-full-note', '(100%)');
+		await page.waitForVisible('.service[data-name=shop_young]', 'at shop.test, port 8080');
+		await page.waitForVisible('.service[data-name=wiki]', 'at wiki.test');
+		await page.waitForVisible('.point.failure', 'db.1 exited');
+		await screenshotAndCheckAccessibility(page, `nodes-${nodeCount}`);
+		await page.clickService('shop_db');
+		await page.waitForVisible('.reason', /the next try is in \d+ minutes/);
+		await screenshotAndCheckAccessibility(page, `nodes-${nodeCount}-why`);
+		await page.clickService('shop_young');
+		await page.keyboard.press('h');
+		await page.waitForVisible('.plots', 'Since the first sample');
+		await screenshotAndCheckAccessibility(page, `nodes-${nodeCount}-history`);
+	});
+	await page.close();
+	manager.kill('SIGKILL');
+}
+
 main(async () => {
+	await testReadOnlyPage(2);
+	await testReadOnlyPage(20);
 	await testFortyNodes();
 	await testTenThousandNodes();
 });

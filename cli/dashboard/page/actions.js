@@ -1,8 +1,8 @@
 // The changes that the user can make from the page: rolling back a stack or service, scaling a service, and draining or
 // activating a node. Each change is first previewed as a "plan". Applying the plan fails if somebody else has changed
 // the stack, service or node since the plan was made.
-import { call, getObject } from './cluster.js';
-import { html } from './dom.js';
+import { call, canMakeChanges, getObject } from './cluster.js';
+import { button, html } from './dom.js';
 import { proposeChange, renderChange, renderPlanItem } from './dialog.js';
 import { formatCount, shellQuote } from './text.js';
 
@@ -102,6 +102,9 @@ export async function planStack(method, request, signal) {
 		apply: changed && (dialogSignal => applyStack(method, request, reply, dialogSignal)),
 	};
 }
+
+/** A read-only page can still show what a rollback would change. */
+export const rollBackButton = onclick => button(canMakeChanges() ? 'Roll back…' : 'Preview a rollback', onclick);
 
 export const rollBackStack = (name, generation) => proposeChange({
 	title: generation ? `Roll ${name} back to generation ${generation}` : `Roll ${name} back`,

@@ -1,7 +1,7 @@
 // Draws everything above the grid of services and nodes: the headline, the alerts, the browser tab's title, and the
 // outage banner. The data comes from `cluster.overview`, the latest summary from a manager. Each item in its `problems`
 // list is shown in an alert box.
-import { rollBackService, rollBackStack } from './actions.js';
+import { rollBackButton, rollBackService, rollBackStack } from './actions.js';
 import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
 import { button, byId, copyableCommand, dataChanged, html, setChildren, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
@@ -40,12 +40,15 @@ const alertActions = box => [
 	box.problem.service_id && button('Why', () => selectSubject(box.problem)),
 	box.problem.task_id && button('Logs', () => selectSubject(box.problem, 'logs')),
 	box.problem.can_roll_back &&
-		button('Roll back…', () => box.problem.rollback_stack ? rollBackStack(box.problem.rollback_stack)
+		rollBackButton(() => box.problem.rollback_stack ? rollBackStack(box.problem.rollback_stack)
 			: rollBackService(box.problem.service_id, box.problem.name)),
 	box.problem.choices.map(({ label, command }) => {
 		const [, stack, number] = /^swarmctl stack undo (\S+) d(\d+)$/.exec(command) ?? [];
 
-		return stack && button(`Undo d${number}…`, () => undoEntry(stack, Number(number)), { title: label });
+		if (!stack)
+			return null;
+		return canMakeChanges() ? button(`Undo d${number}…`, () => undoEntry(stack, Number(number)), { title: label })
+			: html('div', html('div.muted', `${label}:`), copyableCommand(command));
 	}),
 	box.problem.node_id && button(`Tasks on ${box.problem.name}`, () => selectSubject(box.problem)),
 	!subjectIdOf(box.problem) && box.problem.command && copyableCommand(box.problem.command),
@@ -141,6 +144,7 @@ subscribe('connection', () => {
 		setChildren(byId('outage'), cluster.outage && outageBanner(cluster.outage));
 	if (!cluster.overview)
 		setText(byId('headline'), 'Not connected.');
+	byId('deploy').hidden = !canMakeChanges();
 	setText(byId('access-mode'), canMakeChanges() ? 'read-write' : 'read-only');
 	setClasses(byId('access-mode'), { writable: canMakeChanges() });
 	drawBrowserTab();

@@ -35,4 +35,7 @@ export const taskBar = (counts, fullScale) => countTasks(counts) > 0 && html('sp
 
 export const legend = () => html('div.legend', { 'aria-hidden': 'true' },
 	['running', 'starting', 'failing', 'updated', 'lost', 'waiting'].map(state =>
-		html('span', html(`i.block.${state}`), STATE_LABELS[state])));
+		html('span', html(`i.block.${state}`), STATE_LABELS[state])),
+	html('span', html('i.manager-ring.leader'), 'leader'),
+	html('span', html('i.manager-ring'), 'manager'),
+	html('span', html('i.reservation'), 'reserved'));

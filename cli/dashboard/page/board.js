@@ -9,7 +9,7 @@ import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
 import { button, byId, copyableCommand, dataChanged, html, setChildren, setClasses, setText } from './dom.js';
 import { gridCell, preserveFocus } from './grid.js';
 import { computeLayout } from './layout.js';
-import { projectFacts } from './projects.js';
+import { addressesOfService, projectFacts } from './projects.js';
 import {
 	escapeControlChars, formatCount, formatDuration, formatNumber, formatPercent, stripPrefix, sum, versionNames,
 } from './text.js';
@@ -18,6 +18,7 @@ import { usedFraction } from './usage.js';
 // Networks are drawn as vertical lines. At most MAX_NETWORK_LANES lines fit side by side.
 const MAX_NETWORK_LANES = 5;
 const NO_TASKS = {};
+const NEARLY_FULL = .85, NEARLY_FULL_NAMES_MAX = 6;
 const RESOURCES = [
 	{ key: 'cpu', title: 'CPU', reservedFraction: column => column.reserved_nano_cpus / column.nano_cpus },
 	{ key: 'memory', title: 'Memory', reservedFraction: column => column.reserved_memory / column.memory },
@@ -26,6 +27,7 @@ const RESOURCES = [
 
 const board = byId('board');
 let layout, boardWidth = innerWidth, columnHeaders = [], rowViews = [], meterRows = [];
+const nearlyFullNote = html('p.nearly-full-note');
 
 const isDown = column => column.down_nodes === column.heading.count;
 const gridColumnStyle = position => ({ 'grid-column': position.gridColumn });
@@ -113,17 +115,17 @@ function newRow({ heading }, networkCell) {
 	});
 	const cells = [newCell(null, layout.unplaced),
 		...cluster.overview.columns.map((c, i) => newCell(c, layout.positions[i]))];
-	const state = html('span.state'), taskCount = html('span.task-count');
+	const state = html('span.state'), taskCount = html('span.task-count'), addresses = html('span.addresses');
 	const shortName = cluster.overview.rows.some(row => row.heading.folded_range) ? heading.name
 		: stripPrefix(heading.group, heading.name);
 	const nameElement = heading.folded_range ? html('b.name', heading.name)
 		: html('span.name', html('span.visually-hidden', heading.name.slice(0, -shortName.length)), shortName);
 	const element = html('div.row.service',
 		{ role: 'row', 'data-name': heading.name, onclick: () => selectOrExpand('services', heading) },
-		gridCell('rowheader', heading.key, { class: 'label' }, nameElement, state, taskCount), networkCell,
-		cells.map(cell => cell.element));
+		gridCell('rowheader', heading.key, { class: 'label' }, nameElement, state, taskCount, addresses),
+		networkCell, cells.map(cell => cell.element));
 
-	return { element, state, taskCount, cells };
+	return { element, state, taskCount, addresses, cells };
 }
 
 function stateText(row) {
@@ -170,6 +172,11 @@ function updateRow(view, row) {
 	const running = row.total.running + row.total.updated;
 
 	setText(view.state, stateText(row));
+	if (!row.heading.folded_range) {
+		const addresses = addressesOfService(row.heading).join(', ');
+
+		setText(view.addresses, addresses && `at ${addresses}`);
+	}
 	if (view.row === row)
 		return;
 	view.row = row;
@@ -188,7 +195,7 @@ function newMeterRow(resource) {
 			class: isDown(column) ? 'hatched' : 'meter',
 			style: gridColumnStyle(layout.positions[i]),
 			onclick: () => selectOrExpand('nodes', column.heading),
-		}));
+		}, !isDown(column) && [html('i.gauge'), html('span.figure')]));
 	const element = html(`div.row.usage.${resource.key}`, { role: 'row', 'data-name': resource.title },
 		gridCell('rowheader', resource.key, { class: 'label' }, html('span.name', resource.title), summary),
 		gridCell('gridcell', `${resource.key}/`, { style: gridColumnStyle(layout.unplaced) }),
@@ -224,8 +231,28 @@ function updateMeterRow({ resource, summary, cells }) {
 		cells[i].ariaLabel = escapeControlChars(label);
 		cells[i].style.setProperty('--used', used || 0);
 		cells[i].style.setProperty('--reserved', Math.min(reserved || 0, 1));
-		setClasses(cells[i], { 'nearly-full': used > 0.85, 'has-reservation': reserved > 0 });
+		setClasses(cells[i], { 'nearly-full': used > NEARLY_FULL, 'has-reservation': reserved > 0 });
+		if (!isDown(column))
+			setChildren(cells[i].querySelector('.figure'), used >= 0 && layout.formatFigure(used));
 	});
+}
+
+/** Says in words what the color of a nearly full bar means, since a narrow column has no room for a figure. */
+function describeNearlyFull() {
+	const meters = RESOURCES.flatMap(({ key, title }) => cluster.overview.columns.map(column =>
+		({ title, name: column.heading.name, used: usedFraction(column, key) })));
+	const full = meters.filter(({ used }) => used > NEARLY_FULL).sort((a, b) => b.used - a.used);
+	const texts = full.slice(0, NEARLY_FULL_NAMES_MAX).map(({ title, name, used }) =>
+		`${title} on ${name} (${formatPercent(used)})`);
+
+	if (full.length > texts.length)
+		texts.push(`and ${full.length - texts.length} more`);
+	return full.length > 0 ? `More than ${formatPercent(NEARLY_FULL)} in use: ${texts.join(', ')}.` : '';
+}
+
+function updateMeters() {
+	meterRows.forEach(updateMeterRow);
+	setText(nearlyFullNote, describeNearlyFull());
 }
 
 // ---- the whole board ----
@@ -263,11 +290,12 @@ function rebuild() {
 	const grid = html('div.grid', {
 		role: 'grid',
 		'aria-label': 'Tasks by service and node',
-		classes: { roomy: layout.roomy },
+		classes: { roomy: layout.roomy, crowded: layout.crowded },
 		style: { '--columns': layout.template, '--task-block-size': `${layout.taskBlockPx}px` },
 	}, headerRows(), body);
 
-	preserveFocus(() => setChildren(board, breadcrumbs(), rowViews.length === 0 && gettingStarted(), grid));
+	preserveFocus(() => setChildren(board, breadcrumbs(), rowViews.length === 0 && gettingStarted(), grid,
+		nearlyFullNote));
 	updateHighlights();
 }
 
@@ -298,11 +326,11 @@ function draw() {
 	if (dataChanged(board, structure))
 		rebuild();
 	overview.rows.forEach((row, i) => updateRow(rowViews[i], row));
-	meterRows.forEach(updateMeterRow);
+	updateMeters();
 }
 
 subscribe('overview', draw);
-subscribe('usage', () => meterRows.forEach(updateMeterRow));
+subscribe('usage', updateMeters);
 subscribe('search', updateHighlights);
 subscribe('selection', () => {
 	updateHighlights();

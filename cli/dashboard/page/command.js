@@ -1,5 +1,5 @@
 // The "command" pane: runs a command line in a task, without a terminal.
-import { call, canMakeChanges, readOnlyReason, stream } from './cluster.js';
+import { call, stream } from './cluster.js';
 import { button, copyableCommand, html, setChildren } from './dom.js';
 import { renderAnsi } from './logs.js';
 import { base64ToBytes, compareByName, shellQuote } from './text.js';
@@ -18,10 +18,9 @@ export async function commandPane(pane, { id }, signal) {
 	const taskSelect = html('select', { 'aria-label': 'Task', onchange: showCliHint },
 		tasks.map(task => html('option', `${task.name} on ${task.node}`)));
 	const input = html('input.command-line', { 'aria-label': 'Command', placeholder: 'Command', required: true,
-		disabled: !canMakeChanges(), spellcheck: 'false' });
-	const output = html('pre.lines', { role: 'log', tabindex: 0, 'aria-label': 'Output' },
-		!canMakeChanges() && readOnlyReason());
-	const runButton = html('button.primary', { disabled: !canMakeChanges() }, 'Run');
+		spellcheck: 'false' });
+	const output = html('pre.lines', { role: 'log', tabindex: 0, 'aria-label': 'Output' });
+	const runButton = html('button.primary', 'Run');
 	const stopButton = button('Stop', () => finish('stopped'), { hidden: true });
 	const cliHint = html('div.align-right');
 	let execController, outputText = '', pendingFrame;

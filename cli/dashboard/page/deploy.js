@@ -1,12 +1,14 @@
 // Deploys stack files that the user drops, pastes or selects. A dialog asks for any variables and other files that the
 // stack needs.
 import { planStack } from './actions.js';
-import { call, cluster } from './cluster.js';
+import { call, canMakeChanges, cluster } from './cluster.js';
 import { byId, html } from './dom.js';
 import { proposeChange, showDialog } from './dialog.js';
 import { formatBytes, formatCount, shellQuote, sum } from './text.js';
 
 const UPLOAD_BYTES_MAX = 4 << 20;
+
+const titleVerb = () => canMakeChanges() ? 'Deploy' : 'Preview';
 
 const readAsBase64 = file => new Promise((resolve, reject) => {
 	const reader = new FileReader();
@@ -96,7 +98,7 @@ function proposeDeploy(uploads) {
 		shellQuote(nameInput.value || nameInput.placeholder || 'NAME'),
 	].join(' ');
 
-	proposeChange({ title: `Deploy ${stackFiles.join(', ')}`, verb: 'Deploy', command: formatCommand, form,
+	proposeChange({ title: `${titleVerb()} ${stackFiles.join(', ')}`, verb: 'Deploy', command: formatCommand, form,
 		plan: makePlan });
 	nameInput.focus();
 }
@@ -104,9 +106,9 @@ function proposeDeploy(uploads) {
 export function chooseFilesToDeploy() {
 	const input = html('input', { type: 'file', multiple: true, onchange: () => proposeDeploy([...input.files]) });
 
-	showDialog('Deploy a stack file', [
+	showDialog(`${titleVerb()} a stack file`, [
 		html('p.muted', 'Choose the stack file and any files it refers to, ' +
-			'or drop or paste them anywhere on the page. You will see the changes before they are made.'),
+			'or drop or paste them anywhere on the page. You will see what it would change.'),
 		html('div.form', html('label', 'Files', input)),
 	]);
 	input.focus();

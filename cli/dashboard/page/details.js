@@ -1,6 +1,6 @@
 // The detail area, below the board (the grid of services and nodes). It shows one pane at a time. Each pane is drawn by
 // a function that takes (element, selection, signal); aborting the signal cancels the pane's requests and listeners.
-import { cluster, select, subscribe } from './cluster.js';
+import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
 import { commandPane } from './command.js';
 import { button, byId, errorElement, html, setChildren, setClasses } from './dom.js';
 import { focusBoard } from './grid.js';
@@ -19,7 +19,13 @@ const PANES = {
 };
 
 /** @type {(selection: ?object) => Record<string, Function>} */
-const paneByTab = selection => selection ? PANES[selection.id ? selection.kind : 'removed'] : {};
+function paneByTab(selection) {
+	const panes = selection ? { ...PANES[selection.id ? selection.kind : 'removed'] } : {};
+
+	if (!canMakeChanges())
+		delete panes.command;
+	return panes;
+}
 
 const detailArea = byId('details');
 let paneAbortController = new AbortController();

@@ -63,6 +63,27 @@ function fittingRangeMs(reply) {
 }
 
 /**
+ * Returns the reply without the steps before its subject began, which would be drawn as one long gap. The step under way
+ * has no sample yet, and goes too. Marks and the selected span stay on the plots.
+ * @type {(reply: object) => object}
+ */
+function sinceBeginning(reply) {
+	const { series = [], marks = [] } = reply.histories[0] ?? {};
+	const stepAt = ms => Math.floor((ms - reply.since_ms) / reply.step_ms);
+	const sampledSteps = series.flatMap(({ steps }) => steps);
+	// A deploy comes just before the first sample, and is drawn at the left edge.
+	const first = Math.min(...sampledSteps, ...marks.slice(0, 1).map(mark => stepAt(mark.time_ms) + 1),
+		view.span ? stepAt(view.span.since_ms) : Infinity);
+
+	if (sampledSteps.length === 0 || first <= 0)
+		return reply;
+	const end = Math.max(reply.n_steps - 1, Math.max(...sampledSteps) + 1);
+	const shifted = series.map(one => ({ ...one, steps: one.steps.map(step => step - first) }));
+
+	return { ...reply, since_ms: stepToMs(reply, first), n_steps: end - first, histories: [{ series: shifted, marks }] };
+}
+
+/**
  * Returns the plots that have samples, and the samples of each metric.
  * @type {(kind: string, series: object[], stepMs: number) =>
  *         [import('./plot.js').Plot[], Map<string, import('./plot.js').Samples>]}
@@ -145,6 +166,7 @@ export async function historyPane(pane, selection, signal) {
 		load();
 		chart.element.focus();
 	});
+	const beginningNote = html('span.muted', { hidden: true }, 'Since the first sample');
 	let subject = selection, marks = [], loadController, sideController, sideTimer, loadedAtMs;
 	let defaultRangeMs = DAY_MS;
 
@@ -205,6 +227,13 @@ export async function historyPane(pane, selection, signal) {
 			drawSide();
 	}
 
+	/** @param {?number} shownMs */
+	function pressRangeButton(shownMs) {
+		Object.values(RANGES).forEach((rangeMs, i) => {
+			rangeButtons[i].ariaPressed = rangeMs === shownMs;
+		});
+	}
+
 	/** @param {boolean} [isRefresh] - whether time has passed, and the user has asked for nothing */
 	async function load(isRefresh = false) {
 		const shownMs = view.rangeMs ?? defaultRangeMs;
@@ -214,9 +243,8 @@ export async function historyPane(pane, selection, signal) {
 		loadController?.abort();
 		loadController = new AbortController();
 		loadedAtMs = cluster.overview.time_ms;
-		Object.values(RANGES).forEach((rangeMs, i) => {
-			rangeButtons[i].ariaPressed = rangeMs === shownMs && view.zooms.length === 0;
-		});
+		if (!isRefresh)
+			pressRangeButton(view.zooms.length === 0 ? shownMs : null);
 		zoomOutButton.hidden = view.zooms.length === 0;
 		chartBox.ariaBusy = !isRefresh;
 		try {
@@ -226,8 +254,13 @@ export async function historyPane(pane, selection, signal) {
 				defaultRangeMs = fittingRangeMs(reply);
 				return load(isRefresh);
 			}
-			if (!isRefresh || !chart.isInUse)
-				drawReply(reply);
+			if (isRefresh && chart.isInUse)
+				return;
+			const shown = view.rangeMs || view.zooms.length > 0 ? reply : sinceBeginning(reply);
+
+			pressRangeButton(view.zooms.length === 0 && shown === reply ? shownMs : null);
+			beginningNote.hidden = shown === reply;
+			drawReply(shown);
 		} catch (error) {
 			chartBox.hidden = true;
 			setChildren(notices, error.code === 'SW_EUNSUPP'
@@ -247,7 +280,8 @@ export async function historyPane(pane, selection, signal) {
 
 	setChildren(pane, html('div.history',
 		html('div.plots', html('div.controls', subjectBox,
-			html('div.ranges', { role: 'group', 'aria-label': 'Time to show' }, rangeButtons), zoomOutButton),
+			html('div.ranges', { role: 'group', 'aria-label': 'Time to show' }, rangeButtons), zoomOutButton,
+			beginningNote),
 		notices, chartBox), side));
 	signal.addEventListener('abort', () => clearTimeout(sideTimer));
 	subscribe('overview', () => {

@@ -1,10 +1,12 @@
 // Lays out the columns of the board (the grid of services and nodes) for a given width.
-import { stripPrefix, sum } from './text.js';
+import { formatPercent, stripPrefix, sum } from './text.js';
 
 const LABEL_PX = 300; // the width of the column of service names
 const NETWORKS_PX = 60; // the width of the column of network lines
 const UNPLACED_PX = 36; // the width of the column for tasks that have no node
 const ROOMY_COLUMN_PX = 72; // the minimum width of a column that shows a node's full name
+const PERCENT_COLUMN_PX = 40; // the minimum width of a column whose figures have a percent sign
+const LEGIBLE_COLUMN_PX = 15; // the minimum width of a column that has figures, and a label on a phone
 const CHARACTER_WIDTH_PX = 7;
 
 export const narrowScreen = matchMedia('(max-width: 760px)');
@@ -47,6 +49,9 @@ export function computeLayout(columns, width) {
 		unplaced: { gridColumn: fixedWidths.length },
 		template: gridTracks.join(' '),
 		roomy,
+		crowded: columnWidth < LEGIBLE_COLUMN_PX,
+		formatFigure: fraction => columnWidth >= PERCENT_COLUMN_PX ? formatPercent(fraction)
+			: String(Math.round(fraction * 100)),
 		taskBlockPx,
 		// A cell with more tasks than this shows a bar instead of one block per task.
 		maxBlocks: Math.min(48, Math.max(4, 3 * Math.floor(columnWidth / (taskBlockPx + 2)))),

@@ -3,7 +3,7 @@ import { matchesSearch, selectOrExpand } from './board.js';
 import { call, canMakeChanges, cluster, connect, getObject, select, setExpandedGroups, setSearch } from './cluster.js';
 import { chooseFilesToDeploy } from './deploy.js';
 import { showTab } from './details.js';
-import { byId, copyableCommand, html } from './dom.js';
+import { button, byId, copyableCommand, html } from './dom.js';
 import { focusBoard } from './grid.js';
 import { openNextAlert } from './alerts.js';
 import { showDialog } from './dialog.js';
@@ -94,14 +94,14 @@ const SHORTCUTS = {
 	c: ['run a command in a service', () => openServiceTab('command')],
 	v: ['show the versions of a service', () => openServiceTab('versions')],
 	n: ['open the next alert', openNextAlert],
-	d: ['deploy a stack file', chooseFilesToDeploy],
+	d: ['show the plan for a stack file', chooseFilesToDeploy],
 	Escape: ['go back', goBack],
 	'?': ['show this list', showShortcuts],
 };
 
 function showShortcuts() {
 	const entries = [['↑ ↓ ← →', ['move around the board']], ['Enter', ['open a service, a node or a group']],
-		...Object.entries(SHORTCUTS)];
+		...Object.entries(SHORTCUTS).filter(([key]) => key !== 'c' || canMakeChanges())];
 
 	showDialog('Keyboard shortcuts',
 		html('dl.facts',
@@ -126,9 +126,10 @@ byId('access-mode').onclick = () => canMakeChanges()
 	? showDialog('This page can make changes',
 		html('p', 'You will see the effect of each change, and be asked to confirm it.'))
 	: showDialog('This page is read-only', [
-		html('p', 'The buttons change nothing; each one shows the equivalent command instead. ' +
-			'To enable changes from this page, run this command with a context that has write access:'),
+		html('p', 'To deploy, scale, drain or run commands from this page, ' +
+			'run this command with a context that has write access:'),
 		copyableCommand('swarmctl dashboard --write'),
+		html('div.actions', button('Preview a stack file', chooseFilesToDeploy)),
 	]);
 byId('theme').onclick = () => {
 	const isDark = htmlElement.dataset.theme ? htmlElement.dataset.theme === 'dark'

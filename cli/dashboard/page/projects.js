@@ -1,11 +1,12 @@
 // The facts in a project's heading on the board: its addresses, its last deploy, and its data. The overview has none of
-// them, so they are fetched for the projects that the board shows, one project at a time.
+// them, so they are fetched for the projects that the board shows, one project at a time. Each service's row shows its
+// own addresses. The services that have no project are kept under the name ''.
 import { call, cluster, getObject, stream, subscribe } from './cluster.js';
 import { dataChanged, html, setChildren } from './dom.js';
 import { formatDayAndTime, formatDuration, stripPrefix } from './text.js';
 
 /**
- * @typedef {{ text: string, url?: string }} Address
+ * @typedef {{ text: string, url?: string, service?: string, label?: string }} Address - `label` is for the service's row
  * @typedef {{ generation: number, created_ms: number, actor: string, commit: string, failed: boolean }} Deploy
  * @typedef {{ name: string, kind: string, node: string, users: string[], backup_ms: number }} DataItem
  * @typedef {{ addresses: Address[], deploy?: Deploy, wasUpdating?: boolean, data: DataItem[] }} Facts
@@ -51,12 +52,15 @@ function nodeOfPort(service, port) {
 	return columns.find(column => !column.heading.folded_range && runsTask(column))?.heading.key;
 }
 
+/** @type {(port: object) => string} */
+const portNumbers = ({ published, extra_ports: extra }) => extra > 0 ? `${published}-${published + extra}` : `${published}`;
+
 /** @type {(service: object, port: object, addressOf: (id: string) => Promise<string>) => Promise<Address>} */
 async function describePort(service, port, addressOf) {
 	const isAtEveryAddress = ['', '0.0.0.0', '::'].includes(port.host_ip);
 	const nodeId = nodeOfPort(service, port);
 	const host = isAtEveryAddress ? nodeId && await addressOf(nodeId) : port.host_ip;
-	const numbers = port.extra_ports > 0 ? `${port.published}-${port.published + port.extra_ports}` : port.published;
+	const numbers = portNumbers(port);
 
 	if (!host)
 		return { text: `port ${numbers}` };
@@ -71,11 +75,17 @@ async function describePort(service, port, addressOf) {
 	return { text, url: `${TLS_PORTS.includes(port.target) ? 'https' : 'http'}://${text}` };
 }
 
+/** @type {(request: object) => Promise<Address[]>} */
+async function fetchRoutes(request) {
+	const { addresses: routes } = await call('HttpList', request);
+
+	return routes.filter(route => !route.redirect).map(({ url, service }) =>
+		({ text: url, url: url.includes('*') ? undefined : url, service, label: url.replace(/^\w+:\/\//, '') }));
+}
+
 /** @type {(stackId: string) => Promise<Address[]>} */
 async function fetchAddresses(stackId) {
-	const { addresses: routes } = await call('HttpList', { stack_id: stackId });
-	const addresses = routes.filter(route => !route.redirect).map(({ url }) =>
-		({ text: url, url: url.includes('*') ? undefined : url }));
+	const addresses = await fetchRoutes({ stack_id: stackId });
 	const addressByNode = new Map();
 
 	async function addressOf(id) {
@@ -86,12 +96,15 @@ async function fetchAddresses(stackId) {
 
 	for (const service of await listOfStack('KIND_SERVICE', stackId))
 		for (const port of service.removing ? [] : service.ports.filter(({ published }) => published > 0))
-			addresses.push(await describePort(service, port, addressOf));
+			addresses.push({ ...await describePort(service, port, addressOf), service: service.spec.name,
+				label: `port ${portNumbers(port)}` });
 	return addresses;
 }
 
 /** @type {(name: string, earlier?: Facts) => Promise<Facts>} */
 async function fetchFacts(name, earlier) {
+	if (name === '')
+		return { addresses: await fetchRoutes({}), data: [] };
 	const rows = rowsOf(name), { generation } = rows[0];
 	const serviceId = rows.find(row => !row.heading.folded_range)?.heading.key;
 	const { stack_id: stackId } = serviceId ? await getObject('KIND_SERVICE', serviceId) : {};
@@ -197,15 +210,29 @@ function draw(name, { element, facts, error }) {
 		setChildren(element, children);
 }
 
+/** @type {(name: string) => Project} */
+function followProject(name) {
+	if (!projects.has(name)) {
+		projects.set(name, { element: html('div.project-facts'), fetchedMs: 0 });
+		queueMicrotask(refresh);
+	}
+	return projects.get(name);
+}
+
 /**
  * Returns the element with a project's facts, which keeps itself up to date.
  * @type {(name: string) => HTMLElement}
  */
-export function projectFacts(name) {
-	if (!projects.has(name))
-		projects.set(name, { element: html('div.project-facts'), fetchedMs: 0 });
-	queueMicrotask(refresh);
-	return projects.get(name).element;
+export const projectFacts = name => followProject(name).element;
+
+/**
+ * Returns a service's routes and published ports, as far as they have been fetched.
+ * @type {(heading: { name: string, group: string }) => string[]}
+ */
+export function addressesOfService({ name, group }) {
+	const addresses = followProject(group).facts?.addresses ?? [];
+
+	return [...new Set(addresses.filter(address => address.service === name).map(address => address.label))];
 }
 
 async function refresh() {

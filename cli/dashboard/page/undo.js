@@ -1,5 +1,5 @@
 // The dialog that undoes an entry of a project's history. swarmctl makes the plan and words it, as for `stack undo`.
-import { call, canMakeChanges, emit } from './cluster.js';
+import { call, emit } from './cluster.js';
 import { proposeChange } from './dialog.js';
 import { html, setChildren } from './dom.js';
 import { shellQuote } from './text.js';
@@ -14,9 +14,6 @@ export const undoEntry = (stack, number) => proposeChange({
 	verb: 'Undo',
 	command: () => `swarmctl stack undo ${shellQuote(stack)} d${number}`,
 	async plan(signal) {
-		// Making the plan may already load a release from a backup target.
-		if (!canMakeChanges())
-			return { body: html('p', 'The command shows what it would return and set aside, and then asks.') };
 		const { text, key } = await call('Undo', { stack, number }, signal);
 		const status = html('p.muted', { role: 'status' }, 'Nothing has been changed yet.');
 

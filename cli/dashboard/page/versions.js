@@ -1,8 +1,8 @@
 // The "versions" pane. It lists the generations (deployed versions) of a service's stack, and the entries about its data.
 // Each row shows what changed and who did it. Earlier generations have a rollback button, and entries an undo button.
 // For a service without a stack, the pane shows the last change.
-import { rollBackService, rollBackStack } from './actions.js';
-import { call, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
+import { rollBackButton, rollBackService, rollBackStack } from './actions.js';
+import { call, canMakeChanges, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
 import { button, dataChanged, errorElement, html, setChildren } from './dom.js';
 import { renderChange } from './dialog.js';
 import { formatCount, formatDuration, stripPrefix } from './text.js';
@@ -39,9 +39,10 @@ const whenCell = ({ created_ms: createdMs, actor }) =>
 const describeEntry = ({ summary, obstacle, undo_command: command }) => [
 	html('div.change', summary),
 	obstacle && html('div.muted', `It can't be undone${command ? ' now' : ''}: ${obstacle}.`),
+	!obstacle && !canMakeChanges() && html('div.muted', 'To undo it: ', html('code', command)),
 ];
 
-const undoButton = ({ entry, obstacle }) => !obstacle &&
+const undoButton = ({ entry, obstacle }) => !obstacle && canMakeChanges() &&
 	button('Undo…', () => undoEntry(entry.project, entry.number), { 'aria-label': `Undo d${entry.number}…` });
 
 const entryRow = item => html('tr',
@@ -60,7 +61,7 @@ async function generationRow(generation, previous, isCurrent, item, signal) {
 			item && describeEntry(item),
 			generation.failed && html('div.bad', 'Failed and was rolled back.')),
 		html('td', isCurrent ? 'current'
-			: button('Roll back…', () => rollBackStack(generation.spec.name, generation.generation)),
+			: rollBackButton(() => rollBackStack(generation.spec.name, generation.generation)),
 		item && [' ', undoButton(item)]));
 }
 
@@ -99,7 +100,7 @@ async function versionHistory(id, items, signal) {
 			html('h3', 'The last change'),
 			(await call('DiffSpecs', { from: prev_spec, to: spec }, signal)).changes
 				.map(line => renderChange(line)),
-			html('div.actions', button('Roll back…', () => rollBackService(id, spec.name))),
+			html('div.actions', rollBackButton(() => rollBackService(id, spec.name))),
 		];
 	generations.sort((a, b) => b.generation - a.generation);
 	return html('table.generations',

@@ -1,12 +1,12 @@
 // The panes that explain the state of a service (the "why" tab) or of a node.
-import { rollBackService, scaleService, setAvailability } from './actions.js';
+import { rollBackButton, rollBackService, scaleService, setAvailability } from './actions.js';
 import { countTasks, describeTasks, taskBlocks } from './blocks.js';
-import { call, cluster, getObject, select, serviceRow, subscribe } from './cluster.js';
+import { call, canMakeChanges, cluster, getObject, select, serviceRow, subscribe } from './cluster.js';
 import { button, dataChanged, errorElement, html, setChildren } from './dom.js';
 import { lastLogLine } from './logs.js';
 import {
 	compareByName, formatBytes, formatCount, formatCpus, formatDayAndTime, formatEnum, formatNumber, formatTime,
-	shorten, versionNames,
+	shorten,
 } from './text.js';
 
 const TASK_BLOCKS_MAX = 96, REFRESH_INTERVAL_MS = 10e3, LOG_PREVIEWS_MAX = 3;
@@ -48,12 +48,13 @@ const factList = pairs =>
 
 /** Draws the service's tasks as blocks. During an update, the old and new versions are shown separately. */
 function tasksByVersion(row) {
-	const [oldVersion, newVersion] = versionNames(row), { running, ...otherCounts } = row.total;
-	const groups = row.updating ? [[newVersion, otherCounts], [oldVersion, { running }]]
-		: [[row.image.split(':').at(-1), row.total]];
+	const { running, ...otherCounts } = row.total;
+	const groups = row.updating
+		? [['New tasks', row.image, otherCounts], ['Old tasks', row.previous_image || row.image, { running }]]
+		: [['Tasks', row.image, row.total]];
 
-	return groups.filter(([, counts]) => countTasks(counts) > 0).map(([name, counts]) =>
-		html('div.version', html('b', shorten(name, 20)),
+	return groups.filter(([, , counts]) => countTasks(counts) > 0).map(([title, image, counts]) =>
+		html('div.version', html('div', html('b', title), html('span.muted', ` of ${shorten(image, 60)}`)),
 			html('div.task-blocks', taskBlocks(counts, TASK_BLOCKS_MAX)),
 			html('small.muted', describeTasks(counts))));
 }
@@ -141,8 +142,9 @@ export async function explanationPane(pane, { id, name }, signal) {
 
 		setChildren(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
 		if (dataChanged(actions, !service.prev_spec))
-			setChildren(actions, service.prev_spec && button('Roll back…', () => rollBackService(id, name)),
-				service.spec.mode === 'REPLICATED' && button('Scale…', () => scaleService(id, name)));
+			setChildren(actions, service.prev_spec && rollBackButton(() => rollBackService(id, name)),
+				canMakeChanges() && service.spec.mode === 'REPLICATED' &&
+					button('Scale…', () => scaleService(id, name)));
 		if (dataChanged(reasons, [tasks, troubles, omittedCount]))
 			setChildren(reasons, troubles.map(line => html('div.reason', html('h3', line))),
 				tasks.toSorted((a, b) => b.failing - a.failing).map((task, i) =>
@@ -186,7 +188,7 @@ export async function nodePane(pane, { id, name }, signal) {
 
 		if (dataChanged(factsBox, node))
 			setChildren(factsBox, html('h3', isUp ? 'Ready' : `Down since ${formatTime(node.state_ms)}`),
-				factList(nodeFacts(node)), html('div.actions',
+				factList(nodeFacts(node)), canMakeChanges() && html('div.actions',
 					availability !== 'DRAIN' &&
 						button('Drain…', () => setAvailability(id, name, 'DRAIN')),
 					availability !== 'ACTIVE' &&
