@@ -31,7 +31,7 @@ main(async () => {
 	update('--entrypoint', `sh -c '${LEAK.replaceAll("'", "'\\''")}'`);
 	try {
 		await passMinutes(120, 170, 210, 190, 240, 160, 130, 150, 100, 110);
-		const page = await newPage((await startDashboard()).link, { viewport: { width: 1280, height: 960 } });
+		const page = await newPage((await startDashboard()).link, { viewport: { width: 1280, height: 1000 } });
 
 		await page.clickService('shop_web');
 		await page.keyboard.press('h');
