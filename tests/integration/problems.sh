@@ -81,7 +81,7 @@ START='echo FATAL: no database; exit 3' check "a release fails" exits_with 6 lap
 check "status has the last output" within 10 output_matches "Last output: FATAL: no database" not ctl n1 status
 check "so has explain" output_matches "Last output: FATAL: no database" ctl n1 explain shop_web
 check "which says why once" output_is 1 eval 'ctl n1 explain shop_web | grep -c "new task failed: exit status 3"'
-check "and announces no restart" output_lacks "has a delay" ctl n1 explain shop_web
+check "and announces no restart" output_lacks "has a delay|next try" ctl n1 explain shop_web
 check "the good release is deployed again" laptop up -d
 check "which makes the failure history" output_lacks "failed|rolled back" ctl n1 explain shop_web
 
