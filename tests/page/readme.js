@@ -42,6 +42,7 @@ main(async () => {
 		await page.waitForVisible('[aria-busy=false] .chart');
 		await page.locator('.mark-list button:has(.failing)').last().click();
 		await page.waitForVisible('.lines > div', 'cache');
+		await page.waitForVisible('.usage.cpu', /\d+% used/); // it takes two readings
 		await page.click('h1');
 		await page.screenshot({ path: `${repoRoot}/docs/dashboard.png`, caret: 'initial' });
 	} finally {
