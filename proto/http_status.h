@@ -9,6 +9,8 @@
 #define HTTP_OFF_TEXT "agent.conf says \"http = off\""
 /** What it says of a node that is down. */
 #define HTTP_DOWN_TEXT "it is down"
+/** What it says of a node whose proxy may still have earlier rules. */
+#define HTTP_BEHIND_TEXT "it has yet to confirm the latest change"
 /** What HttpAddress.dead_ends says of a service that has nothing to answer with. */
 #define HTTP_NO_TASK_TEXT "no task is running"
 /** If a node has this label with the value "off", no other node probes its proxy. */

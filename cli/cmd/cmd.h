@@ -142,6 +142,8 @@ cmd_handler cmd_net_check;
 cmd_handler cmd_http_ls;
 cmd_handler cmd_http_logs;
 cmd_handler cmd_http_ca;
+cmd_handler cmd_http_maintenance_on;
+cmd_handler cmd_http_maintenance_off;
 cmd_handler cmd_events;
 cmd_handler cmd_audit;
 cmd_handler cmd_status;

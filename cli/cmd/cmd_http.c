@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/wait_http.h"
+#include "proto/http_maintenance.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
 
@@ -33,7 +34,7 @@ int cmd_http_ls(struct cli *cli, struct sw_error *err)
 	Pb__HttpListRequest request = PB__HTTP_LIST_REQUEST__INIT;
 	sw_automsg Pb__HttpListReply *list = NULL;
 	sw_autojson json_t *rows = json_array();
-	bool has_guards = false;
+	bool has_guards = false, has_maintenance = false;
 	int rc = cli->n_args > 0 ? find_stack(cli, cli->args[0], &request.stack_id, err) : 0;
 
 	if (rc != 0 || (rc = cli_call_rpc(cli, METHOD_HttpList, &request.base, &list, err)) != 0)
@@ -42,6 +43,9 @@ int cmd_http_ls(struct cli *cli, struct sw_error *err)
 		const Pb__HttpAddress *a = list->addresses[i];
 		sw_autofree char *text = http_describe_certificate(a->certificate, sw_wall_ms());
 		sw_autofree char *nodes = http_describe_nodes(list, a);
+		sw_autofree char *maintenance = a->maintenance != NULL
+							? http_maintenance_describe(a->maintenance)
+							: sw_strdup("");
 		json_t *row = json_object();
 
 		json_object_set_new(row, "Address", json_string(a->url));
@@ -55,15 +59,20 @@ int cmd_http_ls(struct cli *cli, struct sw_error *err)
 			json_string(a->secure ? sw_skip_prefix(text, "certificate ") ?: text
 					      : "none"));
 		json_object_set_new(row, "Guards", json_string(a->guards));
+		json_object_set_new(row, "Maintenance", json_string(maintenance));
 		if (*list->entry_node != 0)
 			json_object_set_new(row, "EntryNode", json_string(list->entry_node));
 		has_guards |= *a->guards != 0;
+		has_maintenance |= a->maintenance != NULL;
 		json_array_append_new(rows, row);
 	}
 	warn_about_http_nodes(cli_reporter(cli), list);
 	for (size_t i = 0; i < list->n_problems; i++)
 		cli_warn("%s", list->problems[i]);
-	rc = cli_print_rows(cli, rows, has_guards ? COLUMNS "\t{{.Guards}}" : COLUMNS, NULL, err);
+	sw_autofree char *columns = sw_asprintf(COLUMNS "%s%s", has_guards ? "\t{{.Guards}}" : "",
+						has_maintenance ? "\t{{.Maintenance}}" : "");
+
+	rc = cli_print_rows(cli, rows, columns, NULL, err);
 	if (rc == 0 && *list->entry_node != 0 && cli_option_value(cli, "format") == NULL)
 		printf("\nThe entry node is %s.\n", list->entry_node);
 	return rc;

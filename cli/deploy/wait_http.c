@@ -6,6 +6,7 @@
 #include "cli/deploy/wait_routes.h"
 #include "cli/output/addresses.h"
 #include "proto/condition/legacy.h"
+#include "proto/http_maintenance.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -95,6 +96,8 @@ static void print_address(FILE *f, const Pb__HttpListReply *list, const Pb__Http
 		sw_autofree char *cause = http_describe_silence(list, a);
 
 		fprintf(f, " (does not answer: %s)", cause);
+	} else if (a->maintenance != NULL) {
+		fputs(" (shows the maintenance page)", f);
 	} else if (lacks_certificate) {
 		fputs(" (no certificate yet: see \"swarmctl http ls\")", f);
 	}
@@ -136,10 +139,30 @@ static void warn_about_new_routes(struct waiting *waiting, const Pb__HttpListRep
 	warn_about_http_nodes(waiting->out, &news);
 }
 
+/* A deploy that has succeeded must not let anybody believe that the site is open again. */
+static void warn_about_maintenance(const struct reporter *out, const Pb__HttpListReply *list)
+{
+	sw_autostrv char **told = NULL;
+
+	for (size_t i = 0; i < list->n_addresses && sw_strv_len(told) < WARNINGS_MAX; i++) {
+		const Pb__HttpAddress *a = list->addresses[i];
+
+		if (a->maintenance == NULL || http_maintenance_is_automatic(a->maintenance) ||
+		    sw_strv_has(told, a->service))
+			continue;
+		told = sw_strv_add(told, a->service);
+		reporter_warn(out,
+			      "visitors of %s still get the maintenance page; to end that, run: "
+			      "swarmctl http maintenance off %s",
+			      a->service, a->service);
+	}
+}
+
 void http_report_routes(struct waiting *waiting, const struct ordered_map *services,
 			const Pb__HttpListReply *list)
 {
 	warn_about_new_routes(waiting, list);
+	warn_about_maintenance(waiting->out, list);
 	if (!waiting->out->is_quiet)
 		print_addresses(waiting->out, services, list);
 }

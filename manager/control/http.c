@@ -5,7 +5,9 @@
 #include "base/str.h"
 #include "manager/control/http_answers.h"
 #include "manager/control/visible.h"
+#include "manager/http/maintenance.h"
 #include "proto/entry.h"
+#include "proto/http_maintenance.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
@@ -29,6 +31,19 @@ static void set_guards(Pb__HttpAddress *address, const Pb__HttpRule *rule)
 		msg_set_str(&address->guards, sw_buf_str(&text) + strlen(", "));
 }
 
+/* The page is the rule's, so that a caller can tell whether the site has caught up with the service. */
+static void set_maintenance(Pb__HttpAddress *address, const Pb__Service *s,
+			    const Pb__HttpRule *rule)
+{
+	if (rule->maintenance == NULL)
+		return;
+	address->maintenance = msg_clone(&rule->maintenance->base);
+	if (s->maintenance == NULL)
+		return;
+	address->maintenance->since_ms = s->maintenance->since_ms;
+	msg_set_str(&address->maintenance->actor, s->maintenance->actor);
+}
+
 static Pb__HttpAddress *new_address(const struct store *store, const Pb__Service *s,
 				    const Pb__HttpRule *rule)
 {
@@ -48,6 +63,7 @@ static Pb__HttpAddress *new_address(const struct store *store, const Pb__Service
 	if (rule->action == PB__HTTP_ACTION__ACTION_MOVED)
 		msg_set_str(&address->redirect, sw_skip_prefix(target, "//") ?: target);
 	set_guards(address, rule);
+	set_maintenance(address, s, rule);
 	if (rule->secure && stored != NULL) {
 		Pb__Certificate shown = *stored;
 
@@ -95,6 +111,16 @@ static const Pb__Service *next_selected(const struct store *store, const Pb__Htt
 		       : (const Pb__Service *)store_next(store, PB__KIND__KIND_SERVICE, it);
 }
 
+/* The tasks are back, and the leader's next pass takes the restore's page away. */
+static bool is_page_ending(const struct control *c, const Pb__Service *s, const Pb__HttpSite *site)
+{
+	if (s->maintenance != NULL ||
+	    !http_maintenance_is_automatic(http_maintenance_of_site(site)))
+		return false;
+	return !maintenance_restore_goes_on(c->env.store, s,
+					    c->env.proposer.wall_ms(c->env.proposer.arg));
+}
+
 static Pb__HttpListReply *new_list(const struct control *c, const struct rights *rights,
 				   const Pb__HttpListRequest *r)
 {
@@ -115,6 +141,7 @@ static Pb__HttpListReply *new_list(const struct control *c, const struct rights 
 				    "the list is cut short: ask for one stack");
 			break;
 		}
+		list->pending |= is_page_ending(c, s, site);
 		add_site(c->env.store, s, site, list);
 		index = site->version > index ? site->version : index;
 	}
@@ -176,6 +203,11 @@ void ctl_explain_http(const struct control *c, const struct rights *rights, uint
 			add_line(reply, sw_asprintf("  %s", a->dead_ends[n_told]));
 		if (*a->guards != 0)
 			add_line(reply, sw_asprintf("  guards: %s", a->guards));
+		if (a->maintenance != NULL) {
+			sw_autofree char *text = http_maintenance_describe(a->maintenance);
+
+			add_line(reply, sw_asprintf("  maintenance page: %s", text));
+		}
 		if (a->secure)
 			add_line(reply, sw_asprintf("  %s", certificate));
 	}

@@ -53,7 +53,7 @@ static char *find_problem(const struct control *c, const struct entry *e, uint64
 		return problem;
 	if (leader_network_applied_index(c->env.leader, e->node->id) < index) {
 		list->pending = true;
-		return sw_strdup("it has yet to confirm the latest change");
+		return sw_strdup(HTTP_BEHIND_TEXT);
 	}
 	if (e->prober == NULL || !http_node_is_probed(e->node))
 		return NULL;

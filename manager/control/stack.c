@@ -29,6 +29,7 @@
 #include "manager/control/stack_risks.h"
 #include "manager/control/take_over.h"
 #include "manager/data/project_review.h"
+#include "manager/http/maintenance.h"
 #include "manager/store/features.h"
 #include "manager/volumes/carry_plan.h"
 #include "manager/volumes/joint_restore.h"
@@ -202,6 +203,7 @@ static void complete_changes(struct deployment *d)
 	Pb__StackApplyReply *reply = d->reply;
 
 	reply->stack_id = d->stack_id;
+	maintenance_follow_routes(d->tx);
 	warn_about_services(d);
 	if (d->is_rollback)
 		ctl_list_sent_mounts(d->spec, reply);

@@ -9,9 +9,11 @@ Pb__Kind subject_kind_of(const char *method)
 	static const struct {
 		const char *method_prefix;
 		Pb__Kind kind;
-	} subjects[] = {{"Stack", PB__KIND__KIND_STACK},     {"Service", PB__KIND__KIND_SERVICE},
-			{"Network", PB__KIND__KIND_NETWORK}, {"Secret", PB__KIND__KIND_SECRET},
-			{"Config", PB__KIND__KIND_CONFIG},   {"Volume", PB__KIND__KIND_VOLUME}};
+	} subjects[] = {
+		{"Stack", PB__KIND__KIND_STACK},         {"Service", PB__KIND__KIND_SERVICE},
+		{"Network", PB__KIND__KIND_NETWORK},     {"Secret", PB__KIND__KIND_SECRET},
+		{"Config", PB__KIND__KIND_CONFIG},       {"Volume", PB__KIND__KIND_VOLUME},
+		{"HttpMaintain", PB__KIND__KIND_SERVICE}};
 
 	for (size_t i = 0; i < SW_COUNT(subjects); i++)
 		if (sw_skip_prefix(method, subjects[i].method_prefix) != NULL)

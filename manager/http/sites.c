@@ -1,6 +1,7 @@
 #include "manager/http/sites.h"
 
 #include "base/mem.h"
+#include "manager/http/maintenance.h"
 #include "manager/http/site.h"
 #include "proto/format_version.h"
 #include "proto/http_route.h"
@@ -16,6 +17,7 @@ struct sites {
 	struct ordered_map losers;       /* they asked for something that another site has */
 	struct ordered_map readers;      /* their routes have a password in a secret */
 	struct ordered_map dirty;
+	struct ordered_map restored;    /* they show the maintenance page for a restore */
 	struct ordered_map uncommitted; /* written by the pass in flight */
 	/* These include the pass in flight. */
 	struct sw_strmap owners;  /* place -> site ID */
@@ -63,6 +65,7 @@ static void forget_all(struct sites *sites)
 	ordered_map_fini(&sites->losers);
 	ordered_map_fini(&sites->readers);
 	ordered_map_fini(&sites->dirty);
+	ordered_map_fini(&sites->restored);
 	ordered_map_fini(&sites->uncommitted);
 	ordered_map_fini(&sites->ports);
 	sw_strmap_fini(&sites->owners, NULL);
@@ -150,6 +153,8 @@ void sites_on_change(struct sites *sites, const struct store_change *c)
 					(const Pb__Service *)c->new);
 	else if (c->kind == PB__KIND__KIND_HTTP_SITE)
 		set_member(&sites->uncommitted, c->id, false);
+	else if (maintenance_may_follow(c))
+		mark_all_dirty(sites, &sites->requesters);
 	else if (c->kind == PB__KIND__KIND_SECRET)
 		mark_all_dirty(sites, &sites->readers);
 	else if (c->kind == PB__KIND__KIND_CLUSTER &&
@@ -286,6 +291,16 @@ static void read_context(const struct sites *sites, struct site_context *context
 		site_context_add(context, store_service(sites->store, it.key.first));
 }
 
+/* That depends on the tasks of a whole project, and on the time. Few sites wait for it, and briefly. */
+static void mark_ended_restores(struct sites *sites, int64_t now_ms)
+{
+	for (struct ordered_map_iter it = ordered_map_begin(&sites->restored);
+	     ordered_map_next(&it) != NULL;)
+		if (!maintenance_restore_goes_on(sites->store,
+						 store_service(sites->store, it.key.first), now_ms))
+			set_member(&sites->dirty, it.key.first, true);
+}
+
 bool sites_run(struct sites *sites, struct store_tx *tx, struct sw_rand *rand, size_t max_changes)
 {
 	sw_auto(site_context) struct site_context context = {.tx = tx};
@@ -293,6 +308,7 @@ bool sites_run(struct sites *sites, struct store_tx *tx, struct sw_rand *rand, s
 	struct ordered_map_iter it;
 	bool released = false;
 
+	mark_ended_restores(sites, store_tx_now(tx));
 	if (ordered_map_count(&sites->dirty) == 0)
 		return false;
 	read_context(sites, &context);
@@ -306,6 +322,7 @@ bool sites_run(struct sites *sites, struct store_tx *tx, struct sw_rand *rand, s
 
 		site->id = it.key.first;
 		set_member(&sites->dirty, site->id, false);
+		set_member(&sites->restored, site->id, maintenance_apply(tx, s, site));
 		ordered_map_set(&batch, it.key, site);
 		released |= release_places(sites, site);
 	}

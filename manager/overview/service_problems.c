@@ -1,4 +1,5 @@
 /* Lists the problems of services: the judge's findings, and what is wrong with their routes and ports. */
+#include "base/escape.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/history.h"
@@ -7,6 +8,7 @@
 #include "manager/volumes/history_view.h"
 #include "proto/condition/task.h"
 #include "proto/generation.h"
+#include "proto/http_maintenance.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "proto/local_data.h"
@@ -71,6 +73,35 @@ static void check_refused_routes(struct survey *sv, const Pb__Service *s, const 
 	p->since_ms = site->updated_ms;
 	for (size_t i = 0; i < site->n_problems && i < PROBLEM_NAMES_MAX; i++)
 		problem_add_sentence(p, site->problems[i]);
+	survey_add(sv, p);
+}
+
+static void add_maintenance(struct survey *sv, const Pb__Service *s)
+{
+	const Pb__HttpMaintenance *m = s->maintenance;
+	Pb__Problem *p = new_problem(PROBLEM_MAINTENANCE, s);
+	sw_autofree char *state = http_maintenance_describe(m);
+	sw_autofree char *message = sw_escape_controls(m->message);
+
+	p->since_ms = m->since_ms;
+	problem_add_detail(p, "The maintenance page is %s.", state);
+	if (*m->actor != 0)
+		problem_add_detail(p, "It was turned on by %s.", m->actor);
+	if (*message != 0)
+		problem_add_detail(p, "It says: %s", message);
+	survey_add(sv, p);
+}
+
+static void check_restore_page(struct survey *sv, const Pb__Service *s, const Pb__HttpSite *site)
+{
+	if (s->maintenance != NULL ||
+	    !http_maintenance_is_automatic(http_maintenance_of_site(site)))
+		return;
+	Pb__Problem *p = new_problem(PROBLEM_AWAY_FOR_RESTORE, s);
+
+	p->since_ms = site->updated_ms;
+	problem_add_detail(p,
+			   "That ends when it and the services with its project's data are back.");
 	survey_add(sv, p);
 }
 
@@ -327,7 +358,10 @@ static void check_service(struct survey *sv, const struct condition *c)
 	if (!s->removing && !s->one_off && site != NULL) {
 		check_certificates(sv, s, site);
 		check_refused_routes(sv, s, site);
+		check_restore_page(sv, s, site);
 	}
+	if (!s->removing && s->maintenance != NULL)
+		add_maintenance(sv, s);
 	if (f == NULL)
 		return;
 	if (f->task != NULL)

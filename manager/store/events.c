@@ -6,6 +6,7 @@
 #include "manager/store/event_attributes.h"
 #include "proto/condition/next_try.h"
 #include "proto/format_version.h"
+#include "proto/http_maintenance.h"
 #include "proto/msg.h"
 #include "proto/msg_diff.h"
 #include "proto/task_state.h"
@@ -81,6 +82,9 @@ static void draft_service_update(const struct store_object *old, const struct st
 			snprintf(draft->message_buf, sizeof draft->message_buf,
 				 "replicas %" PRIu64 " -> %" PRIu64, before->spec->replicas,
 				 after->spec->replicas);
+	} else if (!http_maintenance_looks_alike(before->maintenance, after->maintenance)) {
+		draft->action = "update";
+		draft->message = after->maintenance != NULL ? "maintenance on" : "maintenance off";
 	} else if (old_state != new_state && new_state != PB__UPDATE_STATE__UPDATE_NONE) {
 		state_value = protobuf_c_enum_descriptor_get_value(&pb__update_state__descriptor,
 								   (int)new_state);

@@ -154,6 +154,22 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 					    "another service already has that host and path.",
 				   .remedy = "Correct the route, and deploy again.",
 				   .is_told_by_deploy = true},
+	[PROBLEM_MAINTENANCE] =
+		{"maintenance", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
+		 .title = "{SERVICE} is in maintenance",
+		 .next_step = "swarmctl http maintenance off {SERVICE}",
+		 .cause = "An operator has turned the maintenance page on, so visitors don't reach "
+			  "the service.",
+		 .remedy = "Turn the page off when the work is done. No deploy does that.",
+		 .is_remark = true, .is_told_by_deploy = true},
+	[PROBLEM_AWAY_FOR_RESTORE] =
+		{"away-for-restore", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
+		 .title = "{SERVICE} shows the maintenance page for a restore",
+		 .next_step = "swarmctl explain {SERVICE}",
+		 .cause = "A restore or an undo has stopped the service, or one with its project's "
+			  "data. This raises no alert.",
+		 .remedy = "The page ends by itself when those services are back.",
+		 .is_remark = true, .raises_no_alert = true, .is_told_by_deploy = true},
 	[PROBLEM_PORT_KEPT] = {"port-kept", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
 			       .title = "{SERVICE} does not get a published port everywhere",
 			       .next_step = "swarmctl service inspect {SERVICE}",

@@ -72,15 +72,16 @@ count_without_file() {
 # Prints the time and the answer of each visit.
 start_visitor() {
 	on_node n1 bash -c 'while [ ! -e "$1" ]; do
-		answer=$(curl -sS -m 60 --noproxy "*" --connect-to ::192.168.77.1: http://shop.test/ 2>&1 | head -n 1)
-		echo "$EPOCHREALTIME $answer"
+		answer=$(curl -sS -m 60 --noproxy "*" --connect-to ::192.168.77.1: -w "%{http_code}" http://shop.test/ 2>&1)
+		[[ $answer == *"will be back in a moment"*503 ]] && answer="the page"
+		echo "$EPOCHREALTIME ${answer%%[[:cntrl:]]*}"
 		sleep 0.05
 	done' - "$work_dir/enough" >"$work_dir/visits" &
 	visitor=$!
 	background_pids+=("$visitor")
 }
 longest_gap() { awk '/ release [12]$/ { if (last && $1 - last > gap) gap = $1 - last; last = $1 } END { printf "%.1f", gap }' "$work_dir/visits"; }
-releases_seen() { grep -o 'release [12]$' "$work_dir/visits" | uniq | xargs; }
+answers_seen() { cut -d ' ' -f 2- "$work_dir/visits" | uniq | paste -sd ,; }
 
 start_lab 3 1
 make_cheap_repository "$work_dir/vault" "$work_dir/password"
@@ -106,12 +107,13 @@ check "the plan has the rows" output_matches "^shop_rows .*written.* backup [0-9
 check "and the files" output_matches "^shop:./uploads .*written.* backup [0-9a-f]{8}$" laptop stack undo --dry-run shop d1
 check "nothing has changed so far" output_is "release 2" visit
 start_visitor
+check "the visitor is there" within 10 output_is "release 2" answers_seen
 list_acknowledged >"$work_dir/until-undo"
 check "it is undone" output_matches "To take this back: swarmctl stack undo shop d2" laptop stack undo --yes shop d1
 check "the old release serves" output_is "release 1" visit
-check "the visitor has seen it" within 10 output_is "release 2 release 1" releases_seen
+check "the visitor has got the maintenance page in between, and nothing else" within 10 output_is "release 2,the page,release 1" answers_seen
 touch "$work_dir/enough" && wait "$visitor"
-echo "the site was away for $(longest_gap) s, and $(grep -vc ' release [12]$' "$work_dir/visits") visits failed"
+echo "the site was away for $(longest_gap) s"
 check "each row from before has its column" output_is 0 count_lacking "$work_dir/before" <(list_rows "WHERE title = 'title ' || id")
 check "each row has its file" output_is 0 count_without_file
 check "no row is of release 2" output_is 0 count_common <(list_acknowledged 2) <(list_rows)

@@ -20,6 +20,7 @@
 #include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/held_data.h"
+#include "proto/http_maintenance.h"
 #include "proto/http_route.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
@@ -325,6 +326,10 @@ static const struct problem_case {
 	 ROUTE "; CERTIFICATE a.example name: \"a.example\" problem: refused"},
 	{"route-refused", "shop_db is not served as it asks", DB,
 	 "HTTP_SITE shop problems: \"the host is taken\""},
+	{"maintenance", "shop_db is in maintenance", NOT_IN_0_4, "shop_db shop",
+	 "SERVICE shop maintenance { message: soon actor: ann since_ms: " AT_START " }"},
+	{"away-for-restore", "shop_db shows the maintenance page for a restore", NOT_IN_0_4, "shop_db shop",
+	 "HTTP_SITE shop rules { host: \"a.example\" maintenance { message: \"" HTTP_RESTORE_MESSAGE "\" } }"},
 	{"port-kept", "shop_db does not get a published port everywhere", BY_TITLE,
 	 "shop_db shop n2",
 	 "NODE n2 description { kept_ports { service_id: shop port: 80 program: nginx } }"},
