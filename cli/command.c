@@ -92,6 +92,16 @@ static int report_usage_error(const struct sw_error *err, const struct command *
 	return dialect()->has_one_error_status ? EXIT_FAILED : EXIT_USAGE;
 }
 
+/* Appends the help of the longest group that the words begin with. Returns its number of words, or 0. */
+static int append_help_of_group(int argc, char **argv, struct sw_buf *out)
+{
+	sw_autofree char *inner = argc > 1 ? sw_asprintf("%s %s", argv[0], argv[1]) : NULL;
+
+	if (inner != NULL && cli_append_group_help(inner, out))
+		return 2;
+	return cli_append_group_help(argv[0], out) ? 1 : 0;
+}
+
 static int show_help_or_reject_command(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
@@ -104,7 +114,7 @@ static int show_help_or_reject_command(int argc, char **argv)
 		const struct command *c =
 			argc > 1 ? cli_find_command(argc - 1, argv + 1, &n_command_words) : NULL;
 
-		if (c != NULL || argc < 2 || !cli_append_group_help(argv[1], &out))
+		if (c != NULL || argc < 2 || append_help_of_group(argc - 1, argv + 1, &out) == 0)
 			cli_append_help(c, &out);
 		write_and_free(&out, stdout);
 		return 0;
@@ -113,14 +123,17 @@ static int show_help_or_reject_command(int argc, char **argv)
 		sw_fail(&err, SW_EINVAL, "this Docker command is not supported: %s", advice);
 		return report_usage_error(&err, NULL);
 	}
-	if (cli_append_group_help(argv[0], &out)) {
-		bool wants_help =
-			argc > 1 && (sw_streq(argv[1], "--help") || sw_streq(argv[1], "-h"));
+	int n = append_help_of_group(argc, argv, &out);
 
-		write_and_free(&out, argc == 1 || wants_help ? stdout : stderr);
-		if (argc == 1 || wants_help)
+	if (n > 0) {
+		bool wants_help =
+			argc == n || sw_streq(argv[n], "--help") || sw_streq(argv[n], "-h");
+
+		write_and_free(&out, wants_help ? stdout : stderr);
+		if (wants_help)
 			return 0;
-		sw_fail(&err, SW_EINVAL, "no such command: %s %s", argv[0], argv[1]);
+		sw_fail(&err, SW_EINVAL, "no such command: %s %s%s%s", argv[0], argv[1],
+			n > 1 ? " " : "", n > 1 ? argv[2] : "");
 	} else {
 		sw_fail(&err, SW_EINVAL, "no such command: %s", argv[0]);
 	}

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/wait_http.h"
+#include "proto/condition/legacy.h"
 #include "proto/http_maintenance.h"
 #include "proto/http_status.h"
 #include "proto/msg.h"
@@ -29,7 +30,7 @@ static struct http_names name_nodes_behind(const Pb__HttpListReply *list)
 	struct http_names names = {0};
 
 	for (size_t i = 0; i < list->n_nodes; i++)
-		if (sw_streq(list->nodes[i]->problem, HTTP_BEHIND_TEXT))
+		if (http_problem_is_delay(list->nodes[i]->problem))
 			http_names_add(&names, list->nodes[i]->name);
 	return names;
 }
@@ -44,14 +45,15 @@ static bool has_arrived(const Pb__HttpListReply *list, const Pb__HttpMaintenance
 	return has_page(a, page) && name_nodes_behind(list).n == 0;
 }
 
-static int fail_with_delay(const Pb__HttpListReply *list, struct sw_error *err)
+static int fail_with_delay(const Pb__HttpListReply *list, uint64_t timeout_ms, struct sw_error *err)
 {
 	struct http_names behind = name_nodes_behind(list);
 	sw_autofree char *nodes = http_names_text(&behind);
 
 	return sw_fail(err, SW_ETIMEOUT,
-		       "the change is stored, but has not reached %s yet: see \"swarmctl http ls\"",
-		       behind.n > 0 ? nodes : "the nodes");
+		       "the change is stored, but has not reached %s within %g s: see \"swarmctl "
+		       "http ls\"",
+		       behind.n > 0 ? nodes : "the nodes", (double)timeout_ms / 1000);
 }
 
 static void report(const struct reporter *out, const struct maintenance_change *change,
@@ -90,6 +92,6 @@ int maintenance_await(struct waiting *waiting, const struct maintenance_change *
 			return 0;
 		}
 		if (sw_mono_ms() - began_ms >= change->timeout_ms)
-			return fail_with_delay(list, err);
+			return fail_with_delay(list, change->timeout_ms, err);
 	}
 }

@@ -173,6 +173,11 @@ bool http_problem_is_intended(const char *problem)
 	return sw_streq(problem, HTTP_OFF_TEXT);
 }
 
+bool http_problem_is_delay(const char *problem)
+{
+	return sw_streq(problem, HTTP_BEHIND_TEXT);
+}
+
 bool http_problem_is_absence(const char *problem)
 {
 	return sw_streq(problem, HTTP_DOWN_TEXT);

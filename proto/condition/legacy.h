@@ -67,6 +67,8 @@ bool dead_end_is_of_tasks(const char *dead_end);
 bool http_problem_is_intended(const char *problem);
 /** Whether an HttpNode.problem only says that the node is down. */
 bool http_problem_is_absence(const char *problem);
+/** Whether it says that the node's proxy may still have earlier rules. */
+bool http_problem_is_delay(const char *problem);
 /** Whether a site is served well despite this problem. */
 bool site_problem_is_harmless(const char *problem);
 /** Whether the event of a service's update is about its number of replicas. */

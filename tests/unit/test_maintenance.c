@@ -6,14 +6,18 @@
 #include "proto/http_maintenance.h"
 #include "tests/unit/scope_fixture.h"
 
-#define ROUTES                                 \
+#define ROUTES                                \
 	"http { host: \"a.test\" port: 80 } " \
 	"http { host: \"old.test\" redirect: \"a.test\" } "
-#define WEB(name, image) \
-	"services { name: " name " replicas: 1 " LABEL_OF("shop") ROUTES IN_CONTAINER("image: " image) " } "
-#define DB \
-	"services { name: shop_db replicas: 1 " LABEL_OF("shop") IN_CONTAINER("image: db mounts { type: MOUNT_VOLUME source: shop_rows target: \"/d\" }") " } "
-#define HELPER "services { name: shop_helper replicas: 1 " LABEL_OF("shop") IN_CONTAINER("image: h") " } "
+#define WEB(name, image)                                          \
+	"services { name: " name " replicas: 1 " LABEL_OF("shop") \
+		ROUTES IN_CONTAINER("image: " image) " } "
+#define DB                                                                     \
+	"services { name: shop_db replicas: 1 " LABEL_OF("shop") IN_CONTAINER( \
+		"image: db mounts { type: MOUNT_VOLUME source: shop_rows target: \"/d\" }") " } "
+#define HELPER                                                                                     \
+	"services { name: shop_helper replicas: 1 " LABEL_OF("shop") IN_CONTAINER("image: h") " }" \
+											      " "
 #define NO_PAGE "(none)"
 
 static struct world *w;
@@ -50,10 +54,12 @@ static void act_as_node(const char *names)
 	run_until_idle(w);
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
-	for (const struct store_object *o; (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+	for (const struct store_object *o;
+	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, o->id);
 		Pb__TaskData data = PB__TASK_DATA__INIT;
-		const Pb__TaskStatus running = {.state = PB__TASK_STATE__TASK_RUNNING, .data = &data};
+		const Pb__TaskStatus running = {.state = PB__TASK_STATE__TASK_RUNNING,
+						.data = &data};
 		const char *name = store_service(w->store, t->service_id)->spec->name;
 		bool is_due = t->desired == PB__TASK_STATE__TASK_RUNNING && t->node_id != 0 &&
 			      t->state < PB__TASK_STATE__TASK_RUNNING;
@@ -110,10 +116,12 @@ static int set_up(void **state)
 {
 	(void)state;
 	w = world_new();
-	sw_autofree char *format = sw_asprintf("format_version: %u ca_key: key", newest_supported_format);
+	sw_autofree char *format =
+		sw_asprintf("format_version: %u ca_key: key", newest_supported_format);
 
 	edit(PB__KIND__KIND_CLUSTER, 1, format);
-	put_object(w, PB__KIND__KIND_NODE, "id: 1 state: NODE_READY spec { } description { hostname: n1 }");
+	put_object(w, PB__KIND__KIND_NODE,
+		   "id: 1 state: NODE_READY spec { } description { hostname: n1 }");
 	put_object(w, PB__KIND__KIND_OPERATOR, "id: ci name: ci projects: shop");
 	elect_leader();
 	deploy(WEB("shop_web", "v1") DB HELPER);
@@ -139,7 +147,8 @@ static void expect_refusal(enum rpc_role role, const char *request, int code, co
 static void test_the_record_keeps_its_beginning(void **state)
 {
 	(void)state;
-	MUST(w, FULL, "HttpMaintain", "ref: shop_web maintenance { message: one since_ms: 5 actor: forged }");
+	MUST(w, FULL, "HttpMaintain",
+	     "ref: shop_web maintenance { message: one since_ms: 5 actor: forged }");
 	int64_t began_ms = w->now_ms;
 
 	assert_page("one");
@@ -147,10 +156,12 @@ static void test_the_record_keeps_its_beginning(void **state)
 
 	MUST(w, FULL, "HttpMaintain", "ref: shop_web maintenance { message: one }");
 	assert_int_equal(w->log_index, index);
-	MUST(w, FULL, "HttpMaintain", "ref: shop_web maintenance { message: two allow: \"10.0.0.0/8\" }");
+	MUST(w, FULL, "HttpMaintain",
+	     "ref: shop_web maintenance { message: two allow: \"10.0.0.0/8\" }");
 	assert_page("two");
 	const Pb__Service *s = find_service(w, "shop_web");
-	const Pb__HttpMaintenance *page = http_maintenance_of_site(store_http_site(w->store, s->id));
+	const Pb__HttpMaintenance *page =
+		http_maintenance_of_site(store_http_site(w->store, s->id));
 
 	assert_int_equal(s->maintenance->since_ms, began_ms);
 	assert_string_equal(s->maintenance->actor, "ci");
@@ -166,10 +177,13 @@ static void test_the_record_keeps_its_beginning(void **state)
 static void test_the_manager_checks_the_request(void **state)
 {
 	(void)state;
-	expect_refusal(FULL, "ref: shop_db maintenance { }", SW_EPRECOND, "no route leads to service shop_db");
-	expect_refusal(FULL, "ref: shop_web maintenance { allow: office }", SW_EINVAL, "expected an address or a range");
+	expect_refusal(FULL, "ref: shop_db maintenance { }", SW_EPRECOND,
+		       "no route leads to service shop_db");
+	expect_refusal(FULL, "ref: shop_web maintenance { allow: office }", SW_EINVAL,
+		       "expected an address or a range");
 	edit(PB__KIND__KIND_CLUSTER, 1, "format_version: 5");
-	expect_refusal(FULL, "ref: shop_web maintenance { }", SW_EPRECOND, "needs format version 0.6");
+	expect_refusal(FULL, "ref: shop_web maintenance { }", SW_EPRECOND,
+		       "needs format version 0.6");
 	assert_page(NO_PAGE);
 }
 
@@ -177,7 +191,8 @@ static const char *judge(const char *message, size_t n_ranges)
 {
 	static struct sw_error err;
 	char *ranges[HTTP_MAINTENANCE_RANGES_MAX + 1];
-	const Pb__HttpMaintenance m = {.message = (char *)message, .allow = ranges, .n_allow = n_ranges};
+	const Pb__HttpMaintenance m = {
+		.message = (char *)message, .allow = ranges, .n_allow = n_ranges};
 
 	for (size_t i = 0; i < n_ranges; i++)
 		ranges[i] = (char *)"2001:db8::/32";
@@ -190,9 +205,15 @@ static void test_the_limits_of_a_page(void **state)
 	char text[HTTP_MAINTENANCE_MAX_BYTES + 2] = "";
 
 	(void)state;
-	assert_string_equal(judge("Zur\xc3\xbc" "ck\xc2\xa0um 9\n<b>&", 16), "");
+	assert_string_equal(judge("Zur\xc3\xbc"
+				  "ck\xc2\xa0um 9\n<b>&",
+				  16),
+			    "");
 	assert_string_equal(judge("", 17), "17 address ranges: the limit is 16");
-	assert_string_equal(judge("Zur\xfc" "ck", 0), "the message is not valid UTF-8");
+	assert_string_equal(judge("Zur\xfc"
+				  "ck",
+				  0),
+			    "the message is not valid UTF-8");
 	for (size_t i = 0; i < SW_COUNT(controls); i++)
 		assert_non_null(strstr(judge(controls[i], 0), "has a control character"));
 	memset(text, 'x', sizeof text - 1);
@@ -203,7 +224,8 @@ static void test_the_limits_of_a_page(void **state)
 static void test_many_routes_do_not_multiply_a_long_message(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf routes = SW_BUF_INIT(1 << 16);
-	sw_autofree char *request = sw_asprintf("ref: shop_web maintenance { message: \"%01000d\" }", 0);
+	sw_autofree char *request =
+		sw_asprintf("ref: shop_web maintenance { message: \"%01000d\" }", 0);
 
 	(void)state;
 	MUST(w, FULL, "HttpMaintain", "%s", request);
@@ -222,10 +244,13 @@ static void test_a_projects_key_reaches_only_its_own_services(void **state)
 	(void)state;
 	assert_int_equal(open_projects(w, "projects: shop"), 0);
 	MUST(w, FULL, "StackApply",
-	     "spec { name: blog services { name: blog_web http { host: \"b.test\" port: 80 } " LABEL_OF("blog") IN_CONTAINER("image: b") " } }");
-	expect_refusal(CI, "ref: blog_web maintenance { }", SW_ENOTFOUND, "no such service in the context's project");
+	     "spec { name: blog services { name: blog_web http { host: \"b.test\" port: 80 "
+	     "} " LABEL_OF("blog") IN_CONTAINER("image: b") " } }");
+	expect_refusal(CI, "ref: blog_web maintenance { }", SW_ENOTFOUND,
+		       "no such service in the context's project");
 	/* This would change nothing, and so only tell that the service exists. */
-	expect_refusal(CI, "ref: blog_web", SW_ENOTFOUND, "no such service in the context's project");
+	expect_refusal(CI, "ref: blog_web", SW_ENOTFOUND,
+		       "no such service in the context's project");
 	MUST(w, CI, "HttpMaintain", "ref: shop_web maintenance { message: ours }");
 	assert_page("ours");
 }
@@ -254,10 +279,12 @@ static void replace_rows(void)
 {
 	sw_autofree char *inventory = sw_asprintf(
 		"description { data { is_complete: true items { key: %s } items { key: %s } } }",
-		sw_id_format(held_data_key("shop_rows")).text, sw_id_format(held_data_key("shop_rows.kept-0")).text);
+		sw_id_format(held_data_key("shop_rows")).text,
+		sw_id_format(held_data_key("shop_rows.kept-0")).text);
 
 	edit(PB__KIND__KIND_NODE, 1, inventory);
-	MUST(w, FULL, "VolumeAdopt", "volume: shop_rows node: n1 kept: \"shop_rows.kept-0\" confirmed_node_id: 1");
+	MUST(w, FULL, "VolumeAdopt",
+	     "volume: shop_rows node: n1 kept: \"shop_rows.kept-0\" confirmed_node_id: 1");
 }
 
 static void test_the_page_waits_for_the_service_with_the_data(void **state)
@@ -296,9 +323,11 @@ static void hold_project(void)
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
-		Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, find_service(w, names[i])->id);
+		Pb__Service *s =
+			store_tx_edit(tx, PB__KIND__KIND_SERVICE, find_service(w, names[i])->id);
 
-		s->held_by_group_id = 7; /* which does not exist, so the hold ends like a failed one */
+		s->held_by_group_id =
+			7; /* which does not exist, so the hold ends like a failed one */
 		s->restarts_in_order = true;
 	}
 	for (struct store_iter it = {0};;) {
@@ -306,7 +335,8 @@ static void hold_project(void)
 
 		if (o == NULL)
 			break;
-		msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_TASK, o->id), "desired: TASK_SHUTDOWN was_held: true");
+		msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_TASK, o->id),
+			      "desired: TASK_SHUTDOWN was_held: true");
 	}
 	finish(tx);
 }

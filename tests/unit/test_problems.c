@@ -327,9 +327,13 @@ static const struct problem_case {
 	{"route-refused", "shop_db is not served as it asks", DB,
 	 "HTTP_SITE shop problems: \"the host is taken\""},
 	{"maintenance", "shop_db is in maintenance", NOT_IN_0_4, "shop_db shop",
-	 "SERVICE shop maintenance { message: soon actor: ann since_ms: " AT_START " }"},
-	{"away-for-restore", "shop_db shows the maintenance page for a restore", NOT_IN_0_4, "shop_db shop",
-	 "HTTP_SITE shop rules { host: \"a.example\" maintenance { message: \"" HTTP_RESTORE_MESSAGE "\" } }"},
+	 IN_FORMAT_0_6 "SERVICE shop maintenance { message: soon actor: ann since_ms: " AT_START
+		       " }"},
+	{"away-for-restore", "shop_db shows the maintenance page for a restore", NOT_IN_0_4,
+	 "shop_db shop",
+	 IN_FORMAT_0_6
+	 "HTTP_SITE shop rules { host: \"a.example\" maintenance { message: \"" HTTP_RESTORE_MESSAGE
+	 "\" } }"},
 	{"port-kept", "shop_db does not get a published port everywhere", BY_TITLE,
 	 "shop_db shop n2",
 	 "NODE n2 description { kept_ports { service_id: shop port: 80 program: nginx } }"},
