@@ -480,6 +480,7 @@ static const struct outside_rule rules[] = {
 	 "parallelism delay_ms failure_action monitor_ms max_failure_ratio order progress_timeout_ms"},
 	{&pb__schedule__descriptor,
 	 "cron timezone overlap suspend start_deadline_ms keep_successful keep_failed"},
+	{&pb__http_auth__descriptor, "headers request_headers service_id", .examined = "url service"},
 	{&pb__http_rate__descriptor, "requests period_s"},
 	{&pb__http_cookie__descriptor, "name secure http_only same_site max_age_s"},
 };
