@@ -49,8 +49,8 @@ check "the project is deployed" laptop up -d
 echo "== by a command"
 check "a service without a route is refused" output_matches "no route leads to service shop_db" not laptop http maintenance on db
 check "the page is turned on" output_matches "page of shop_web is on" laptop http maintenance on web --message $'<b>Back</b> at 9\n& no later'
-check "each node has it at once, and the message stays text" all_show '&lt;b&gt;Back&lt;/b&gt; at 9'
-check "so does its second line" all_show '&amp; no later'
+check "each node has it at once, and the message stays text" all_show '&#60;b&#62;Back&#60;/b&#62; at 9'
+check "so does its second line" all_show '&#10;&#38; no later'
 check "with its status and headers" output_matches '^503 no-store [0-9]+$' visit n2 -o /dev/null -w '%{http_code} %header{cache-control} %header{retry-after}'
 check "status says how to end it" output_matches "Next step: swarmctl http maintenance off shop_web" laptop status
 check "explain shows it" output_matches "maintenance page: on" laptop explain web
