@@ -15,7 +15,8 @@ Pb__HttpCookie *http_cookie_new(const Pb__HttpRoute *route)
 {
 	Pb__HttpCookie *cookie = msg_new(&pb__http_cookie__descriptor);
 
-	cookie->secure = route->certificate != PB__CERTIFICATE_SOURCE__CERTIFICATE_NONE;
+	cookie->secure =
+		route->certificate != PB__CERTIFICATE_SOURCE__CERTIFICATE_NONE && !route->plain;
 	cookie->http_only = true;
 	return cookie;
 }

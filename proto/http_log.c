@@ -1,6 +1,7 @@
 #include "proto/http_log.h"
 
 #include "base/mem.h"
+#include "base/str.h"
 
 #include <string.h>
 #include <strings.h>
@@ -42,6 +43,7 @@ bool http_log_parse(const char *line, size_t len, struct http_log_entry *ret)
 	ret->n_bytes = number_of(fields[HTTP_LOG_BYTES]);
 	ret->duration_ms = number_of(fields[HTTP_LOG_DURATION]);
 	ret->is_by_task = number_of(fields[HTTP_LOG_BY_TASK]) == 1;
+	ret->is_maintenance = fields[HTTP_LOG_CAUSE].len > 0 && *fields[HTTP_LOG_CAUSE].text == '@';
 	if (ret->time_ms < 0 || fields[HTTP_LOG_STATE].len == 0 || len > HTTP_LOG_LINE_MAX)
 		return false;
 	status = number_of(fields[HTTP_LOG_STATUS]);
@@ -76,7 +78,7 @@ bool http_log_has_route(const struct http_log_entry *e, char *const *routes, siz
 	return false;
 }
 
-const char *http_log_reason(const struct http_log_entry *e)
+static const char *reason_for_status(unsigned status)
 {
 	static const struct {
 		unsigned first, last;
@@ -98,10 +100,23 @@ const char *http_log_reason(const struct http_log_entry *e)
 		{504, 504, "the task did not answer in time"},
 	};
 
-	if (e->is_by_task)
-		return "";
 	for (size_t i = 0; i < SW_COUNT(reasons); i++)
-		if (e->status >= reasons[i].first && e->status <= reasons[i].last)
+		if (status >= reasons[i].first && status <= reasons[i].last)
 			return reasons[i].reason;
 	return "an error";
+}
+
+char *http_log_reason(const struct http_log_entry *e)
+{
+	const struct http_log_text cause = e->fields[HTTP_LOG_CAUSE];
+
+	if (e->is_by_task)
+		return sw_strdup("");
+	if (e->is_maintenance)
+		return sw_strdup("maintenance");
+	if (cause.len == 0 || e->status == HTTP_LOG_CLIENT_LEFT)
+		return sw_strdup(reason_for_status(e->status));
+	return sw_asprintf("the authenticator %.*s %s", (int)cause.len, cause.text,
+			   e->status >= 500 ? "has failed, or did not answer"
+					    : "did not let it pass");
 }

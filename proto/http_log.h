@@ -25,6 +25,7 @@ enum http_log_field {
 	HTTP_LOG_PATH,
 	HTTP_LOG_REFERER,
 	HTTP_LOG_AGENT,
+	HTTP_LOG_CAUSE, /* "@maintenance", or the authenticator that has not let the request pass */
 	HTTP_LOG_N_FIELDS,
 };
 
@@ -38,6 +39,7 @@ struct http_log_entry {
 	int64_t time_ms, n_bytes, duration_ms;
 	unsigned status; /* HTTP_LOG_CLIENT_LEFT if the client did not wait for a response */
 	bool is_by_task;
+	bool is_maintenance; /* the status 503 is then intended, and no error */
 };
 
 /** `line` has no newline. Returns false if it is not an entry. */
@@ -46,5 +48,5 @@ bool http_log_parse(const char *line, size_t len, struct http_log_entry *ret);
 bool http_log_has_host(const struct http_log_entry *e, const char *host);
 /** Whether the request matched one of these routes, each of which is a host and a path. */
 bool http_log_has_route(const struct http_log_entry *e, char *const *routes, size_t n_routes);
-/** Says why the proxy itself has answered, or returns "" if a task has. */
-const char *http_log_reason(const struct http_log_entry *e);
+/** Says why the proxy itself has answered, or returns "" if a task has. The caller frees it. */
+char *http_log_reason(const struct http_log_entry *e);

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/compose_container.h"
+#include "proto/http_auth.h"
 #include "proto/http_cookie.h"
 #include "proto/msg.h"
 #include "proto/ports.h"
@@ -67,10 +68,28 @@ static int check_redirect(const Pb__HttpRoute *route, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "%s: it would redirect to itself", own.text);
 	if (route->port != 0 || route->protocol != PB__HTTP_PROTOCOL__HTTP_PLAIN || route->strip ||
 	    route->no_wait || *route->password_secret != 0 || route->n_allow > 0 ||
-	    route->rate != NULL || route->sticky != NULL)
+	    route->rate != NULL || route->sticky != NULL || route->auth != NULL ||
+	    route->compress || route->plain)
 		return sw_fail(err, SW_EINVAL,
 			       "%s: a redirect takes only a host, a path and a certificate",
 			       own.text);
+	return 0;
+}
+
+static int check_plain(const Pb__HttpRoute *route, struct sw_error *err)
+{
+	if (*route->password_secret != 0 || route->auth != NULL)
+		return sw_fail(
+			err, SW_EINVAL,
+			"%s: with \"plain\", a visitor's password or session would travel "
+			"unencrypted: remove \"plain\", or move it to a path without a login",
+			route->host);
+	if (route->certificate == PB__CERTIFICATE_SOURCE__CERTIFICATE_NONE)
+		return sw_fail(
+			err, SW_EINVAL,
+			"%s: \"plain\" serves both HTTP and HTTPS, and \"certificate: none\" "
+			"only HTTP: remove one of them",
+			route->host);
 	return 0;
 }
 
@@ -82,6 +101,10 @@ int http_route_check(const Pb__HttpRoute *route, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "path \"%s\": leave out the last slash",
 			       route->path);
 	if (*route->redirect != 0 && check_redirect(route, err) != 0)
+		return SW_EINVAL;
+	if (route->auth != NULL && http_auth_check(route->auth, err) != 0)
+		return sw_wrap(err, "%s: auth", route->host);
+	if (route->plain && check_plain(route, err) != 0)
 		return SW_EINVAL;
 	if (http_check_ranges(route->allow, route->n_allow, HTTP_ALLOW_MAX, err) != 0)
 		return sw_wrap(err, "%s: allow", route->host);
@@ -322,6 +345,14 @@ bool http_site_forwards(const Pb__HttpSite *site)
 {
 	for (size_t i = 0; site != NULL && i < site->n_rules; i++)
 		if (site->rules[i]->action == PB__HTTP_ACTION__ACTION_FORWARD)
+			return true;
+	return site != NULL && site->n_auth_ports > 0;
+}
+
+bool http_site_lacks_authenticator(const Pb__HttpSite *site)
+{
+	for (size_t i = 0; site != NULL && i < site->n_rules; i++)
+		if (site->rules[i]->auth != NULL && site->rules[i]->auth->service_id == 0)
 			return true;
 	return false;
 }

@@ -32,8 +32,9 @@ void http_route_set_redirect(Pb__HttpRoute *route, const char *text);
 extern const char *const http_protocol_names[];
 /** Returns the target of the service's TCP ports, or 0 unless there is exactly one. */
 uint32_t http_only_target_port(const Pb__ServiceSpec *spec);
-/** Ends the one problem of a site that changes no answer, and so raises no alert. */
-#define HTTP_UNCOMPRESSED_TEXT " is served without compression"
+/** These end the problems of a site that change no answer, and so raise no alert. */
+#define HTTP_UNCOMPRESSED_TEXT    " is served without compression"
+#define HTTP_OWN_COMPRESSION_TEXT " is compressed by Swarm's own rules"
 enum { HTTP_SEVERAL_PORTS = UINT16_MAX + 1 };
 /** Returns the one TCP port that `expose` and `ports` name together, 0, or HTTP_SEVERAL_PORTS. */
 uint32_t http_default_port(const Pb__ServiceSpec *spec);
@@ -57,11 +58,14 @@ struct http_place {
 struct http_place http_route_place(const Pb__HttpRoute *route);
 struct http_place http_rule_place(const Pb__HttpRule *rule);
 
-/** Whether any rule leads to the tasks. `site` may be NULL. */
+/** Whether any rule leads to the tasks, be it as an authenticator. `site` may be NULL. */
 bool http_site_forwards(const Pb__HttpSite *site);
+/** Whether a rule is closed because its authenticator is missing. `site` may be NULL. */
+bool http_site_lacks_authenticator(const Pb__HttpSite *site);
 static inline bool http_rule_needs_certificate(const Pb__HttpRule *rule)
 {
 	return rule->secure && (rule->action == PB__HTTP_ACTION__ACTION_FORWARD ||
+				rule->action == PB__HTTP_ACTION__ACTION_FORWARD_GUARDED ||
 				rule->action == PB__HTTP_ACTION__ACTION_MOVED);
 }
 /** The ID of the host's Certificate. */

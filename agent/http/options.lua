@@ -1,5 +1,8 @@
--- What HAProxy's own rules can't do without a reload: a rule's headers, passwords, addresses, prefix, redirects and cookie.
--- Most requests never get here. The options are lines of "KIND NAME VALUE", separated by tabs (agent/http/route_map.c).
+-- What HAProxy's own rules can't do without a reload: a rule's headers, passwords, login, addresses, prefix, redirects,
+-- cookie and maintenance page. Most requests never get here.
+-- The options are lines of "KIND NAME VALUE", separated by tabs (agent/http/route_map.c).
+
+local login = require("login")
 
 local CACHE_MAX = 1000
 local URL_MAX = 4096 -- for a regex, whose time may grow with the square of that
@@ -21,15 +24,24 @@ local function cached(compute)
 end
 
 local parse_options = cached(function(txn, rule)
-	local options = { request = {}, response = {}, user = {}, source = {}, setting = {}, redirects = {} }
+	local options = {
+		request = {}, response = {}, user = {}, source = {}, setting = {}, redirects = {},
+		login = {}, copied = {}, shown = {}, reserved = {}, exempt = {},
+	}
 
 	for kind, name, value in txn.c:b64dec(rule:match("[^:]*$")):gmatch("(%a+)\t([^\t]*)\t([^\n]*)\n") do
 		if kind == "permanent" or kind == "temporary" then
 			local regex = select(2, assert(Regex.new(name, true)))
 
 			table.insert(options.redirects, { regex = regex, replacement = value, kind = kind })
+		elseif kind == "source" or kind == "exempt" then
+			options[kind][name] = assert(core.parse_addr(name))
+		elseif kind == "reserved" then
+			options.reserved[login.canonical(name)] = true
+		elseif kind == "copied" or kind == "shown" then
+			options[kind][name:lower()] = true
 		else
-			options[kind][name] = kind == "source" and assert(core.parse_addr(name)) or value
+			options[kind][name] = value
 		end
 	end
 	return options
@@ -175,6 +187,16 @@ core.register_action("apply_options", { "http-req" }, function(txn)
 	if next(options.user) then
 		status = check_password(txn, options.user)
 		txn:set_var("req.realm", options.setting.realm)
+	end
+	if status == 200 and (next(options.reserved) or next(options.login)) then
+		local headers = login.remove_forged_headers(txn, options.reserved)
+
+		if next(options.login) then status = login.check(txn, options, headers) end
+	end
+	if status == 200 and options.setting.notice and not is_allowed_source(txn, options.exempt) then
+		txn:set_var("txn.notice", options.setting.notice)
+		txn:set_var("txn.cause", "@maintenance")
+		status = 503
 	end
 	if options.setting.strip and not strip_prefix(txn, options.setting.strip) then status = 403 end
 	if options.setting.cookie then choose_task(txn, options.setting) end

@@ -69,7 +69,7 @@ void request_counts_add(struct request_counts *c, const struct http_log_entry *e
 		sw_histogram_observe(&r->recent.durations, (double)e->duration_ms / 1000);
 	}
 	r->recent.n_requests++;
-	r->recent.n_errors += e->status >= 500;
+	r->recent.n_errors += e->status >= 500 && !e->is_maintenance;
 	while (i < r->n_statuses &&
 	       (r->statuses[i].status != e->status || r->statuses[i].is_by_task != e->is_by_task))
 		i++;

@@ -1,10 +1,12 @@
 #include "agent/http/route_map.h"
 
 #include "base/digest.h"
+#include "base/escape.h"
 #include "base/id.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "overlay/model/sticky.h"
+#include "proto/http_auth.h"
 #include "proto/http_cookie.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
@@ -33,9 +35,65 @@ static void add_option(struct sw_buf *out, const char *kind, const char *name, c
 	sw_buf_addf(out, "%s\t%s\t%s\n", kind, name, value);
 }
 
-/* In the format that options.lua reads. */
-static void add_options(struct sw_buf *out, const Pb__HttpRule *r)
+/* What a rule's value depends on, besides the rule. */
+struct surroundings {
+	uint32_t tls_port;
+	struct ordered_map login_ports; /* (service, its tasks' port) -> HttpAuthPort */
+};
+
+static void surroundings_fini(struct surroundings *s)
 {
+	ordered_map_fini(&s->login_ports);
+}
+
+/* If the authenticator has no inside port, the port is 0, and the proxy lets nobody pass. */
+static void add_login(struct sw_buf *out, const Pb__HttpAuth *auth, const struct surroundings *s)
+{
+	struct http_auth_url url;
+
+	if (http_auth_check(auth, NULL) != 0 || http_auth_parse_url(auth->url, &url, NULL) != 0) {
+		out->overflow = true; /* which refuses the rule */
+		return;
+	}
+	const Pb__HttpAuthPort *way =
+		ordered_map_get(&s->login_ports, ordered_map_pair_key(auth->service_id, url.port));
+	sw_autofree char *port = sw_asprintf("%u", way != NULL ? way->inside_port : 0);
+	sw_autofree char *host = sw_asprintf("%s:%u", url.host, url.port);
+	sw_autofree char *service = sw_escape_controls(auth->service); /* it goes into the log */
+
+	add_option(out, "login", "service", service);
+	add_option(out, "login", "port", port);
+	add_option(out, "login", "host", host);
+	add_option(out, "login", "target", url.target);
+	for (size_t i = 0; i < auth->n_headers; i++)
+		add_option(out, "copied", auth->headers[i], "");
+	for (size_t i = 0; i < auth->n_request_headers; i++)
+		add_option(out, "shown", auth->request_headers[i], "");
+}
+
+static void add_maintenance(struct sw_buf *out, const Pb__HttpMaintenance *m)
+{
+	sw_auto(sw_buf) struct sw_buf html = SW_BUF_INIT(OPTIONS_MAX);
+
+	for (const char *c = m->message; *c != 0; c++)
+		if (strchr("<>&\"'", *c) != NULL || (unsigned char)*c < ' ')
+			sw_buf_addf(&html, "&#%d;", *c);
+		else
+			sw_buf_add(&html, c, 1);
+	add_option(out, "setting", "notice", sw_buf_str(&html));
+	for (size_t i = 0; i < m->n_allow; i++)
+		add_option(out, "exempt", m->allow[i], "");
+}
+
+/* In the format that options.lua reads. */
+static void add_options(struct sw_buf *out, const Pb__HttpRule *r, const struct surroundings *s)
+{
+	if (r->auth != NULL)
+		add_login(out, r->auth, s);
+	for (size_t i = 0; i < r->n_reserved_headers; i++)
+		add_option(out, "reserved", r->reserved_headers[i], "");
+	if (r->maintenance != NULL)
+		add_maintenance(out, r->maintenance);
 	for (size_t i = 0; i < r->n_request_headers; i++)
 		add_option(out, "request", r->request_headers[i]->name,
 			   r->request_headers[i]->value);
@@ -70,16 +128,18 @@ static void add_options(struct sw_buf *out, const Pb__HttpRule *r)
 }
 
 /* Returns ACTION:PORT, or ACTION:PORT:RATE:OPTIONS. */
-static char *new_value(const Pb__HttpRule *r, uint32_t tls_port)
+static char *new_value(const Pb__HttpRule *r, const struct surroundings *s)
 {
 	sw_auto(sw_buf) struct sw_buf options = SW_BUF_INIT(OPTIONS_MAX);
 	bool is_moved = r->action == PB__HTTP_ACTION__ACTION_MOVED;
+	bool forwards = r->action == PB__HTTP_ACTION__ACTION_FORWARD ||
+			r->action == PB__HTTP_ACTION__ACTION_FORWARD_GUARDED;
 	char rate[32] = "";
 
 	if (r->action == PB__HTTP_ACTION__ACTION_REDIRECT)
-		return sw_asprintf("%s:%u", r->temporary ? "307" : "308", tls_port);
-	add_options(&options, r);
-	if ((r->action != PB__HTTP_ACTION__ACTION_FORWARD && !is_moved) || options.overflow ||
+		return sw_asprintf("%s:%u", r->temporary ? "307" : "308", s->tls_port);
+	add_options(&options, r, s);
+	if ((!forwards && !is_moved) || options.overflow ||
 	    (unsigned)r->protocol > PB__HTTP_PROTOCOL__HTTP_TLS)
 		return sw_strdup("refuse:0");
 	sw_autofree char *encoded = sw_base64(sw_buf_str(&options), options.len);
@@ -94,7 +154,7 @@ static char *new_value(const Pb__HttpRule *r, uint32_t tls_port)
 	return sw_asprintf("%s:%s:%s", target, rate, encoded);
 }
 
-static void add_rule(struct route_map *map, const Pb__HttpRule *r, uint32_t tls_port)
+static void add_rule(struct route_map *map, const Pb__HttpRule *r, const struct surroundings *s)
 {
 	/* The path "/api" itself is found by "/api?", unless an exact rule has the longer key. */
 	static const char *const endings[][2] = {[PB__HTTP_MATCH__MATCH_SEGMENTS] = {"/", "?"},
@@ -108,9 +168,11 @@ static void add_rule(struct route_map *map, const Pb__HttpRule *r, uint32_t tls_
 	for (int i = 0; i < (*r->path != 0 ? 2 : 1) && endings[match][i] != NULL; i++) {
 		sw_autofree char *key = sw_asprintf("%s:%s%s%s", r->secure ? "https" : "http",
 						    r->host, r->path, endings[match][i]);
-		sw_autofree char *value = new_value(r, tls_port);
+		sw_autofree char *value = new_value(r, s);
 
-		set_entry(map, key, sw_asprintf("%s|%s%s", value, r->host, r->path));
+		set_entry(map, key,
+			  sw_asprintf("%s|%s%s%s", value, r->host, r->path,
+				      r->compress ? "|gzip" : ""));
 	}
 }
 
@@ -136,10 +198,19 @@ static void add_challenge(struct route_map *map, const Pb__HttpRule *r)
 
 void route_map_build(struct route_map *map, const Pb__HttpView *view)
 {
+	sw_auto(surroundings) struct surroundings s = {.tls_port = view->tls_port};
+
 	route_map_fini(map);
 	for (size_t i = 0; i < view->n_sites; i++)
+		for (size_t k = 0; k < view->sites[i]->n_auth_ports; k++) {
+			Pb__HttpAuthPort *way = view->sites[i]->auth_ports[k];
+
+			ordered_map_set(&s.login_ports,
+					ordered_map_pair_key(view->sites[i]->id, way->port), way);
+		}
+	for (size_t i = 0; i < view->n_sites; i++)
 		for (size_t k = 0; k < view->sites[i]->n_rules; k++) {
-			add_rule(map, view->sites[i]->rules[k], view->tls_port);
+			add_rule(map, view->sites[i]->rules[k], &s);
 			add_challenge(map, view->sites[i]->rules[k]);
 		}
 	if (*view->thumbprint != 0 && strpbrk(view->thumbprint, " \t\r\n;\\<") == NULL)

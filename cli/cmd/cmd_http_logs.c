@@ -163,11 +163,13 @@ static json_t *new_row(const struct line *line)
 	char time[32];
 
 	(void)!http_log_parse(line->text, strlen(line->text), &e);
+	sw_autofree char *reason = http_log_reason(&e);
 	json_t *row = json_pack(
-		"{ss so si sI sI ss}", "Time", sw_time_rfc3339(line->time_ms, time), "Node",
+		"{ss so si sI sI so}", "Time", sw_time_rfc3339(line->time_ms, time), "Node",
 		field_to_json((struct http_log_text){line->node, strlen(line->node)}), "Status",
 		(int)e.status, "Bytes", (json_int_t)(e.n_bytes > 0 ? e.n_bytes : 0), "DurationMs",
-		(json_int_t)(e.duration_ms > 0 ? e.duration_ms : 0), "Proxy", http_log_reason(&e));
+		(json_int_t)(e.duration_ms > 0 ? e.duration_ms : 0), "Proxy",
+		field_to_json((struct http_log_text){reason, strlen(reason)}));
 
 	for (size_t i = 0; i < HTTP_LOG_N_FIELDS; i++)
 		if (keys[i] != NULL)

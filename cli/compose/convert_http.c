@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
+#include "proto/http_auth.h"
 #include "proto/http_cookie.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
@@ -45,6 +46,45 @@ static void convert_password(struct converter *c, Pb__HttpRoute *route,
 	sw_strmap_set(&c->used_secrets, text, c);
 }
 
+/* Returns the key of the file's service that has this key or container_name, or NULL. */
+static const char *find_service_key(const struct converter *c, const char *host)
+{
+	const struct yaml_node *services = yaml_get(c->root, "services");
+
+	if (yaml_get(services, host) != NULL)
+		return host;
+	for (size_t i = 0; i < services->n_children; i++)
+		if (sw_streq(yaml_get_text(services->pairs[i].value, "container_name") ?: "", host))
+			return services->pairs[i].key->text;
+	return NULL;
+}
+
+static void convert_auth(struct converter *c, Pb__HttpRoute *route, const struct yaml_node *entry,
+			 const struct compose_path *path)
+{
+	const struct yaml_node *node = yaml_get(entry, "auth");
+	struct http_auth_url url;
+	struct sw_error err;
+
+	if (node == NULL)
+		return;
+	sw_automsg Pb__HttpAuth *auth = msg_new(&pb__http_auth__descriptor);
+
+	msg_set_str(&auth->url, yaml_get_text(node, "url") ?: "");
+	convert_strings(node, "headers", &auth->headers, &auth->n_headers);
+	convert_strings(node, "request_headers", &auth->request_headers, &auth->n_request_headers);
+	if (http_auth_check(auth, &err) != 0 || http_auth_parse_url(auth->url, &url, &err) != 0) {
+		converter_report_error(c, node, path, "auth", "%s", err.msg);
+		return;
+	}
+	const char *key = find_service_key(c, url.host);
+
+	/* Any other host is the full name of another project's service. */
+	auth->service =
+		key != NULL ? sw_asprintf("%s_%s", c->stack_name, key) : sw_strdup(url.host);
+	route->auth = take_ptr(&auth);
+}
+
 static void convert_guards(struct converter *c, Pb__HttpRoute *route, const struct yaml_node *entry,
 			   const struct compose_path *path)
 {
@@ -52,6 +92,7 @@ static void convert_guards(struct converter *c, Pb__HttpRoute *route, const stru
 	struct sw_error err;
 
 	convert_password(c, route, entry, path);
+	convert_auth(c, route, entry, path);
 	if (allow != NULL && allow->n_children == 0) /* which would let everybody in */
 		converter_report_error(c, allow, path, "allow", "expected at least one address");
 	for (size_t i = 0; allow != NULL && i < allow->n_children; i++)
@@ -130,6 +171,8 @@ static void convert_entry(struct converter *c, Pb__ServiceSpec *out, const struc
 		model->path[strlen(model->path) - 1] = 0;
 	model->protocol = convert_enum(c, entry, "protocol", http_protocol_names, path);
 	model->strip = convert_bool(entry, "strip");
+	model->compress = convert_bool(entry, "compress");
+	model->plain = convert_bool(entry, "plain");
 	model->no_wait = yaml_get(entry, "wait") != NULL && !convert_bool(entry, "wait");
 	convert_certificate(c, model, entry, path);
 	convert_guards(c, model, entry, path);

@@ -246,6 +246,12 @@ SECTION(cookie, "x-http[].cookie", {"name", TYPE_TEXT}, {"secure", TYPE_BOOL},
 	{"httponly", TYPE_BOOL}, {"samesite", TYPE_TEXT, NOTE("lax, strict or none")},
 	{"maxage", TYPE_INT, NOTE("in seconds")});
 
+SECTION(route_auth, "x-http[].auth",
+	{"url", TYPE_TEXT, REQUIRED, NOTE("the service, port and path to ask about each request")},
+	{"headers", TYPE_TEXT_LIST, NOTE("copied from its answer into the request")},
+	{"request_headers", TYPE_TEXT_LIST,
+	 NOTE("if set, it sees only these of the visitor's headers")});
+
 SECTION(http, "x-http[]", {"host", TYPE_TEXT_LIST, REQUIRED, NOTE("HOST[/PATH][:PORT]")},
 	{"path", TYPE_TEXT}, {"port", TYPE_INT, NOTE("the port that the containers listen on")},
 	{"protocol", TYPE_TEXT, NOTE("http, h2c or https")},
@@ -254,7 +260,9 @@ SECTION(http, "x-http[]", {"host", TYPE_TEXT_LIST, REQUIRED, NOTE("HOST[/PATH][:
 	{"wait", TYPE_BOOL, NOTE("if false, a request fails at once when there is no task")},
 	{"redirect", TYPE_TEXT, NOTE("a host or a URL")}, {"password", TYPE_TEXT, NOTE("a secret")},
 	{"allow", TYPE_TEXT_LIST, NOTE("addresses and ranges")},
-	{"rate", TYPE_TEXT, NOTE("such as 100/m")},
+	{"rate", TYPE_TEXT, NOTE("such as 100/m")}, {"auth", TYPE_OBJECT, SUBSECTION(route_auth)},
+	{"compress", TYPE_BOOL, NOTE("compresses pages, styles, scripts and JSON")},
+	{"plain", TYPE_BOOL, NOTE("serves HTTP too, instead of redirecting it to HTTPS")},
 	{"sticky", TYPE_BOOL, NOTE("a cookie keeps each visitor with one task")},
 	{"cookie", TYPE_OBJECT, SUBSECTION(cookie)});
 

@@ -166,13 +166,10 @@ static Pb__ContainerAction requested_condition(struct request *r)
 
 void containers_wait(struct request *r)
 {
+	Pb__ContainerAction condition = requested_condition(r);
 	struct found_container found;
 
-	if (!find_container(r, &found))
-		return;
-	Pb__ContainerAction condition = requested_condition(r);
-
-	if (!request_can_continue(r))
+	if (!request_can_continue(r) || !find_container(r, &found))
 		return;
 	/* Only its node knows whether a standalone container is running. */
 	if (!found.is_local && found.info->revision->task->standalone == NULL)

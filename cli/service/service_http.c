@@ -2,9 +2,34 @@
 #include "cli/service/service_flags_internal.h"
 
 #include "base/str.h"
+#include "proto/http_auth.h"
 #include "proto/http_cookie.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
+
+static Pb__HttpAuth *auth_of(Pb__HttpRoute *route)
+{
+	if (route->auth == NULL)
+		route->auth = msg_new(&pb__http_auth__descriptor);
+	return route->auth;
+}
+
+/* There is no file here, so the URL's host is a service's full name. */
+static int set_auth_url(Pb__HttpAuth *auth, const char *text, struct sw_error *err)
+{
+	struct http_auth_url url;
+
+	if (http_auth_parse_url(text, &url, err) != 0)
+		return sw_wrap(err, "auth");
+	msg_set_str(&auth->url, text);
+	msg_set_str(&auth->service, url.host);
+	return 0;
+}
+
+static void add_auth_header(Pb__HttpAuth *auth, const char *name)
+{
+	msg_add_str(&auth->headers, &auth->n_headers, name);
+}
 
 static int apply_route_option(Pb__HttpRoute *route, const char *option, struct sw_error *err)
 {
@@ -12,6 +37,8 @@ static int apply_route_option(Pb__HttpRoute *route, const char *option, struct s
 	const char *certificate = sw_skip_prefix(option, "certificate=");
 	const char *redirect = sw_skip_prefix(option, "redirect=");
 	const char *password = sw_skip_prefix(option, "password=");
+	const char *auth_url = sw_skip_prefix(option, "auth=");
+	const char *auth_header = sw_skip_prefix(option, "auth-header=");
 	const char *allow = sw_skip_prefix(option, "allow="),
 		   *rate = sw_skip_prefix(option, "rate=");
 
@@ -22,7 +49,15 @@ static int apply_route_option(Pb__HttpRoute *route, const char *option, struct s
 		}
 	if (rate != NULL && route->rate == NULL)
 		return http_parse_rate(rate, &route->rate, err);
-	if (redirect != NULL)
+	if (auth_url != NULL)
+		return set_auth_url(auth_of(route), auth_url, err);
+	if (auth_header != NULL)
+		add_auth_header(auth_of(route), auth_header);
+	else if (sw_streq(option, "compress") || sw_streq(option, "compress=true"))
+		route->compress = true;
+	else if (sw_streq(option, "plain") || sw_streq(option, "plain=true"))
+		route->plain = true;
+	else if (redirect != NULL)
 		http_route_set_redirect(route, redirect);
 	else if (!sw_is_empty(password))
 		msg_set_str(&route->password_secret, password);
@@ -36,9 +71,9 @@ static int apply_route_option(Pb__HttpRoute *route, const char *option, struct s
 		route->no_wait = true;
 	else if (!sw_streq(option, "strip=false") && !sw_streq(option, "wait=true"))
 		return invalid_flag_value_error(
-			"protocol=http|h2c|https, strip, sticky, wait=false, "
+			"protocol=http|h2c|https, strip, sticky, compress, plain, wait=false, "
 			"certificate=auto|internal|none|SECRET, redirect=URL, "
-			"password=SECRET, allow=RANGE or rate=100/m",
+			"password=SECRET, auth=URL, auth-header=NAME, allow=RANGE or rate=100/m",
 			option, err);
 	return 0;
 }
@@ -65,6 +100,8 @@ static void keep_guards(Pb__HttpRoute *route, Pb__HttpRoute *old)
 		msg_add_str(&route->allow, &route->n_allow, old->allow[i]);
 	if (route->rate == NULL)
 		route->rate = take_ptr(&old->rate);
+	if (route->auth == NULL)
+		route->auth = take_ptr(&old->auth);
 }
 
 int flag_add_http(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
@@ -82,6 +119,8 @@ int flag_add_http(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 			rc = apply_route_option(route, *option, err);
 	if (is_sticky) /* last, because its defaults depend on the certificate */
 		route->sticky = http_cookie_new(route);
+	if (rc == 0 && route->auth != NULL && *route->auth->url == 0)
+		rc = sw_fail(err, SW_EINVAL, "auth-header needs auth=URL");
 	if (rc != 0 || http_route_check_draft(route, err) != 0)
 		return SW_EINVAL;
 	if (i == s->n_http)

@@ -27,6 +27,8 @@ static void set_guards(Pb__HttpAddress *address, const Pb__HttpRule *rule)
 		sw_buf_addf(&text, " and %zu more", rule->n_sources - 1);
 	if (rule->n_users > 0)
 		sw_buf_addf(&text, ", password");
+	if (rule->auth != NULL)
+		sw_buf_addf(&text, ", login at %s", rule->auth->service);
 	if (text.len > 0)
 		msg_set_str(&address->guards, sw_buf_str(&text) + strlen(", "));
 }

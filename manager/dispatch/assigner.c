@@ -388,20 +388,24 @@ static void add_awaited_ports(const struct store *store, const Pb__Service *s, c
 	a->awaits_route_ports = awaits && a->n_route_ports + a->n_awaited_ports > 0;
 }
 
+static void add_route_port(Pb__TaskAssignment *a, uint32_t port)
+{
+	for (size_t i = 0; i < a->n_route_ports; i++)
+		if (a->route_ports[i] == port)
+			return;
+	a->route_ports =
+		sw_realloc(a->route_ports, (a->n_route_ports + 1) * sizeof *a->route_ports);
+	a->route_ports[a->n_route_ports++] = port;
+}
+
 /* Lists each port once. `site` may be NULL. */
 static void add_route_ports(const Pb__HttpSite *site, Pb__TaskAssignment *a)
 {
-	for (size_t i = 0; site != NULL && i < site->n_rules; i++) {
-		const Pb__HttpRule *rule = site->rules[i];
-		size_t k = 0;
-
-		while (k < a->n_route_ports && a->route_ports[k] != rule->port)
-			k++;
-		if (rule->action != PB__HTTP_ACTION__ACTION_FORWARD || k < a->n_route_ports)
-			continue;
-		a->route_ports = sw_realloc(a->route_ports, (k + 1) * sizeof *a->route_ports);
-		a->route_ports[a->n_route_ports++] = rule->port;
-	}
+	for (size_t i = 0; site != NULL && i < site->n_rules; i++)
+		if (site->rules[i]->action == PB__HTTP_ACTION__ACTION_FORWARD)
+			add_route_port(a, site->rules[i]->port);
+	for (size_t i = 0; site != NULL && i < site->n_auth_ports; i++)
+		add_route_port(a, site->auth_ports[i]->port);
 }
 
 static void resend_if_rerouted(struct assigner *a, const struct store_change *c)

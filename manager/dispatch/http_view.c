@@ -109,6 +109,15 @@ void http_view_on_change(struct assigner *a, const struct store_change *c)
 		views_mark_dirty(a, HTTP, PEER, 0); /* any view has the ports and the thumbprint */
 }
 
+/* A node of an earlier release would ignore these fields, but it refuses an unknown action. */
+static void mark_if_guarded(Pb__HttpRule *rule)
+{
+	bool is_guarded = rule->auth != NULL || rule->n_reserved_headers > 0;
+
+	if (is_guarded && rule->action == PB__HTTP_ACTION__ACTION_FORWARD)
+		rule->action = PB__HTTP_ACTION__ACTION_FORWARD_GUARDED;
+}
+
 static void view_update_site(const struct assigner *a, Pb__HttpView *view, uint64_t id)
 {
 	const Pb__HttpSite *site = store_http_site(a->store, id);
@@ -121,7 +130,13 @@ static void view_update_site(const struct assigner *a, Pb__HttpView *view, uint6
 	sent.id = id;
 	sent.rules = site->rules;
 	sent.n_rules = site->n_rules;
-	msg_add(&view->sites, &view->n_sites, msg_clone(&sent.base));
+	sent.auth_ports = site->auth_ports;
+	sent.n_auth_ports = site->n_auth_ports;
+	Pb__HttpSite *copy = msg_clone(&sent.base);
+
+	for (size_t i = 0; i < copy->n_rules; i++)
+		mark_if_guarded(copy->rules[i]);
+	msg_add(&view->sites, &view->n_sites, copy);
 }
 
 static void view_update_certificate(const struct assigner *a, Pb__HttpView *view, uint64_t id)

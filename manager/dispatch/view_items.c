@@ -167,21 +167,30 @@ static void view_update_endpoint(const struct assigner *a, Pb__NetworkView *view
 		append_id(&view->removed_endpoints, &view->n_removed_endpoints, task_id);
 }
 
+static void add_inside_port(Pb__ServiceView *view, struct ordered_map *added, uint32_t inside_port,
+			    uint32_t target)
+{
+	Pb__PortConfig p = PB__PORT_CONFIG__INIT;
+
+	p.lane = PORT_LANE_HTTP;
+	p.published = inside_port;
+	p.target = target;
+	if (inside_port != 0 &&
+	    ordered_map_set(added, ordered_map_id_key(inside_port), view) == NULL)
+		msg_add(&view->ports, &view->n_ports, msg_clone(&p.base));
+}
+
 static void add_inside_ports(Pb__ServiceView *view, const Pb__HttpSite *site)
 {
 	sw_auto(ordered_map) struct ordered_map added = {0};
 
 	for (size_t i = 0; site != NULL && i < site->n_rules; i++) {
-		Pb__PortConfig p = PB__PORT_CONFIG__INIT;
-
 		view->is_sticky |= site->rules[i]->sticky != NULL;
-		p.lane = PORT_LANE_HTTP;
-		p.published = site->rules[i]->inside_port;
-		p.target = site->rules[i]->port;
-		if (p.published != 0 &&
-		    ordered_map_set(&added, ordered_map_id_key(p.published), view) == NULL)
-			msg_add(&view->ports, &view->n_ports, msg_clone(&p.base));
+		add_inside_port(view, &added, site->rules[i]->inside_port, site->rules[i]->port);
 	}
+	for (size_t i = 0; site != NULL && i < site->n_auth_ports; i++)
+		add_inside_port(view, &added, site->auth_ports[i]->inside_port,
+				site->auth_ports[i]->port);
 }
 
 /*

@@ -3,6 +3,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/certs/requests.h"
+#include "manager/http/logins.h"
+#include "manager/http/other_proxies.h"
 #include "manager/http/site.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
@@ -75,6 +77,34 @@ bool http_tx_makes_claims(const struct store_tx *tx)
 static int blame_route(const Pb__Service *s, const Pb__HttpRoute *route, struct sw_error *err)
 {
 	return sw_wrap(err, "service %s: x-http %s", s->spec->name, http_route_place(route).text);
+}
+
+static bool asks(const Pb__ServiceSpec *spec, const char *authenticator)
+{
+	for (size_t i = 0; i < spec->n_http; i++)
+		if (spec->http[i]->auth != NULL &&
+		    sw_streq(spec->http[i]->auth->service, authenticator))
+			return true;
+	return false;
+}
+
+/*
+ * A slip in the URL must not close a site that is running. A new service only gets a problem, so
+ * that projects can be deployed or restored in any order.
+ */
+static int check_authenticators(const struct store_tx *tx, const Pb__Service *s,
+				struct sw_error *err)
+{
+	const Pb__Service *old = store_service(store_tx_get_store(tx), s->id);
+
+	for (size_t i = 0; old != NULL && i < s->spec->n_http; i++) {
+		const Pb__HttpAuth *auth = s->spec->http[i]->auth;
+
+		if (auth != NULL && !asks(old->spec, auth->service) &&
+		    logins_find_authenticator(tx, auth->service, err) == NULL)
+			return blame_route(s, s->spec->http[i], err);
+	}
+	return 0;
 }
 
 static int check_routes(const struct store_tx *tx, const Pb__Service *s, struct sw_error *err)
@@ -212,7 +242,7 @@ int http_check_tx(const struct store_tx *tx, struct sw_error *err)
 	struct service_iter it = {.only_changed = true};
 
 	for (const Pb__Service *s; (s = next_service(tx, &it)) != NULL;)
-		if (check_routes(tx, s, err) != 0)
+		if (check_routes(tx, s, err) != 0 || check_authenticators(tx, s, err) != 0)
 			return SW_EINVAL;
 	if (certs_check_tx(tx, err) != 0)
 		return err->code;
@@ -248,6 +278,47 @@ static void warn_about_site(const struct site_context *context, struct claims *c
 	}
 }
 
+static bool has_own_proxy(const struct store_tx *tx)
+{
+	struct service_iter it = {0};
+
+	for (const Pb__Service *s; (s = next_service(tx, &it)) != NULL;)
+		if (http_entry_port_taken_by(cluster_after(tx), s->spec) != 0)
+			return true;
+	return false;
+}
+
+static void warn_about_unread_settings(const struct store_tx *tx, const Pb__Service *s,
+				       char ***warnings, size_t *n_warnings)
+{
+	if (s == NULL || s->spec == NULL || s->one_off || site_is_requested(s))
+		return;
+	sw_autofree char *advice = other_proxies_suggest_route(s->spec);
+
+	if (advice != NULL && !has_own_proxy(tx))
+		msg_add(warnings, n_warnings, sw_asprintf("service %s: %s", s->spec->name, advice));
+}
+
+/* Once Traefik has gone, its routers are served at once, and without what it added to each. */
+static void warn_about_leaving_traefik(const struct store_tx *tx, char ***warnings,
+				       size_t *n_warnings)
+{
+	struct store_iter it = {0};
+	const struct store_object *after;
+	uint64_t id;
+
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it, &id, &after)) {
+		if (after != NULL && !((const Pb__Service *)after)->removing)
+			continue;
+		const Pb__Service *s = store_service(store_tx_get_store(tx), id);
+		char *warning =
+			s != NULL ? other_proxies_describe_entry_middlewares(s->spec) : NULL;
+
+		if (warning != NULL)
+			msg_add(warnings, n_warnings, warning);
+	}
+}
+
 void http_add_warnings(const struct store_tx *tx, const uint64_t *service_ids, size_t n,
 		       char ***warnings, size_t *n_warnings)
 {
@@ -256,9 +327,12 @@ void http_add_warnings(const struct store_tx *tx, const uint64_t *service_ids, s
 	sw_auto(claims) struct claims claims = {0};
 	struct service_iter it = {0};
 
+	if (http_settings(context.cluster)->labels)
+		warn_about_leaving_traefik(tx, warnings, n_warnings);
 	for (size_t i = 0; i < n; i++) {
 		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_ids[i]);
 
+		warn_about_unread_settings(tx, s, warnings, n_warnings);
 		if (!site_is_requested(s))
 			continue;
 		if (http_settings(context.cluster)->labels) {

@@ -3,9 +3,11 @@
 #include "base/escape.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/http/logins.h"
+#include "manager/http/other_proxies.h"
 #include "manager/http/traefik.h"
 #include "manager/http/traefik_middleware.h"
-#include "proto/format_version.h"
+#include "proto/format_features.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
@@ -17,6 +19,7 @@ enum { PROBLEMS_MAX = 50, SITE_MAX_BYTES = 1 << 20 };
 void site_context_fini(struct site_context *context)
 {
 	traefik_labels_fini(&context->middlewares);
+	traefik_ranks_fini(&context->ranks);
 }
 
 static bool is_active(const Pb__Service *s)
@@ -24,16 +27,17 @@ static bool is_active(const Pb__Service *s)
 	return s != NULL && s->spec != NULL && !s->removing;
 }
 
-static bool shares_middlewares(const Pb__Cluster *cluster, const Pb__Service *s)
+static bool shares_labels(const Pb__Cluster *cluster, const Pb__Service *s)
 {
 	return http_settings(cluster)->labels && !s->one_off &&
-	       traefik_count_labels(s->spec, TRAEFIK_MIDDLEWARES) > 0;
+	       (traefik_count_labels(s->spec, TRAEFIK_MIDDLEWARES) > 0 ||
+		traefik_has_priority(s->spec));
 }
 
 bool site_context_depends_on(const Pb__Cluster *cluster, const Pb__Service *s)
 {
 	return is_active(s) &&
-	       (http_entry_port_taken_by(cluster, s->spec) != 0 || shares_middlewares(cluster, s));
+	       (http_entry_port_taken_by(cluster, s->spec) != 0 || shares_labels(cluster, s));
 }
 
 void site_context_add(struct site_context *context, const Pb__Service *s)
@@ -42,8 +46,10 @@ void site_context_add(struct site_context *context, const Pb__Service *s)
 		return;
 	if (context->rival == NULL && http_entry_port_taken_by(context->cluster, s->spec) != 0)
 		context->rival = s;
-	if (shares_middlewares(context->cluster, s))
-		traefik_share_middlewares(&context->middlewares, s->spec);
+	if (!shares_labels(context->cluster, s))
+		return;
+	traefik_share_middlewares(&context->middlewares, s->spec);
+	traefik_share_ranks(&context->ranks, s->spec);
 }
 
 bool site_is_requested(const Pb__Service *s)
@@ -145,6 +151,16 @@ static void set_location(Pb__HttpRule *rule, const char *target)
 	msg_set_str(&rule->strip_prefix, rule->path);
 }
 
+static Pb__HttpRule *new_plain_twin(const Pb__HttpRule *secure_rule)
+{
+	Pb__HttpRule *rule = msg_clone(&secure_rule->base);
+
+	rule->secure = false;
+	rule->certificate = PB__CERTIFICATE_SOURCE__CERTIFICATE_NONE;
+	msg_set_str(&rule->secret, "");
+	return rule;
+}
+
 static void add_route(const struct store_tx *tx, Pb__HttpSite *site, const Pb__HttpRoute *route)
 {
 	Pb__HttpRule *rule = msg_new(&pb__http_rule__descriptor);
@@ -158,6 +174,7 @@ static void add_route(const struct store_tx *tx, Pb__HttpSite *site, const Pb__H
 	rule->port = route->port;
 	rule->protocol = route->protocol;
 	rule->no_wait = route->no_wait;
+	rule->compress = route->compress;
 	/* An older format has no such field, and its nodes would not redirect. */
 	rule->adds_slash =
 		route->strip && format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
@@ -168,11 +185,15 @@ static void add_route(const struct store_tx *tx, Pb__HttpSite *site, const Pb__H
 		rule->rate = msg_clone(&route->rate->base);
 	if (route->sticky != NULL)
 		rule->sticky = msg_clone(&route->sticky->base);
+	if (route->auth != NULL)
+		rule->auth = msg_clone(&route->auth->base);
 	if (*route->password_secret != 0)
 		add_users(tx, site, rule, route->password_secret);
 	if (*route->redirect != 0)
 		set_location(rule, route->redirect);
 	msg_add(&site->rules, &site->n_rules, rule);
+	if (route->plain)
+		msg_add(&site->rules, &site->n_rules, new_plain_twin(rule));
 }
 
 /* ---- one rule for each request ---- */
@@ -184,7 +205,8 @@ static char *new_rule_key(const Pb__HttpRule *rule, bool secure)
 
 static unsigned strictness(const Pb__HttpRule *rule)
 {
-	return (unsigned)rule->action * 4 + (rule->n_users > 0) * 2U + (rule->n_sources > 0);
+	return (unsigned)rule->action * 8 + (rule->auth != NULL) * 4U + (rule->n_users > 0) * 2U +
+	       (rule->n_sources > 0);
 }
 
 static void keep_stricter(Pb__HttpSite *site, struct sw_strmap *rules, Pb__HttpRule *owned_rule)
@@ -250,6 +272,8 @@ static void refuse_newer_rules(const Pb__Cluster *cluster, Pb__HttpSite *site)
 			reason = "redirectregex needs format version 0.3";
 		else if (site->rules[i]->sticky != NULL && format < FORMAT_VERSION(0, 4))
 			reason = "a sticky cookie needs format version 0.4";
+		else if (site->rules[i]->auth != NULL && !format_has(format, FEATURE_ROUTE_LOGINS))
+			reason = "forwardauth needs format version 0.6";
 		else
 			continue;
 		sw_automsg Pb__HttpRule *old = site->rules[i];
@@ -269,6 +293,14 @@ static void name_cookies(Pb__HttpSite *site, const char *service)
 			msg_set_str(&site->rules[i]->sticky->name, name);
 }
 
+static void warn_of_entry_middlewares(Pb__HttpSite *site, const Pb__ServiceSpec *rival)
+{
+	sw_autofree char *warning = other_proxies_describe_entry_middlewares(rival);
+
+	if (warning != NULL)
+		site_add_problem(site, "%s", warning);
+}
+
 Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec *spec)
 {
 	Pb__HttpSite *site = msg_new(&pb__http_site__descriptor);
@@ -281,6 +313,8 @@ Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec
 				 spec->n_http > 0 ? "routes" : "Traefik labels",
 				 context->rival->spec->name,
 				 http_entry_port_taken_by(context->cluster, context->rival->spec));
+		if (spec->n_http == 0)
+			warn_of_entry_middlewares(site, context->rival->spec);
 		return site;
 	}
 	for (size_t i = 0; i < spec->n_http; i++)
@@ -292,7 +326,7 @@ Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec
 				 SITE_MAX_BYTES / 1024);
 	}
 	if (spec->n_http == 0)
-		traefik_add_rules(site, spec, &context->middlewares);
+		traefik_add_rules(site, spec, context);
 	else if (reads_labels)
 		site_add_problem(site, "x-http replaces its Traefik labels, passwords included");
 	refuse_newer_rules(context->cluster, site);
@@ -302,5 +336,6 @@ Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec
 		site_add_problem(site, "%s", site_find_obstacle(context->tx, spec));
 	}
 	complete_rules(site);
+	logins_complete_site(context->tx, site);
 	return site;
 }

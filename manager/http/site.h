@@ -2,6 +2,7 @@
 #pragma once
 
 #include "manager/http/traefik_labels.h"
+#include "manager/http/traefik_priority.h"
 #include "manager/store/tx.h"
 
 /** What the rest of the cluster contributes. */
@@ -10,6 +11,7 @@ struct site_context {
 	const Pb__Cluster *cluster;
 	const Pb__Service *rival; /* a service that publishes the HTTP ports itself, or NULL */
 	struct traefik_labels middlewares;
+	struct traefik_ranks ranks;
 };
 
 void site_context_fini(struct site_context *context);
@@ -31,5 +33,5 @@ void site_add_problem(Pb__HttpSite *site, const char *fmt, ...)
 void site_refuse_all(Pb__HttpSite *site);
 static inline bool site_rule_has_guard(const Pb__HttpRule *rule)
 {
-	return rule->n_users > 0 || rule->n_sources > 0;
+	return rule->n_users > 0 || rule->n_sources > 0 || rule->auth != NULL;
 }

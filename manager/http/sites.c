@@ -4,6 +4,7 @@
 #include "manager/http/maintenance.h"
 #include "manager/http/site.h"
 #include "proto/format_version.h"
+#include "proto/http_auth.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
@@ -22,6 +23,8 @@ struct sites {
 	/* These include the pass in flight. */
 	struct sw_strmap owners;  /* place -> site ID */
 	struct ordered_map ports; /* the set of inside ports in use */
+	/* The set of pairs (authenticator, site that asks it). A missing authenticator is 0. */
+	struct ordered_map askers;
 };
 
 static void set_member(struct ordered_map *set, uint64_t id, bool is_member)
@@ -48,6 +51,80 @@ static uint64_t owner_of(const struct sites *sites, const Pb__HttpRule *rule)
 	return (uintptr_t)sw_strmap_get(&sites->owners, http_rule_place(rule).text);
 }
 
+/* ---- authenticators ---- */
+
+static void index_asker(struct sites *sites, const Pb__HttpSite *site, bool add)
+{
+	for (size_t i = 0; site != NULL && i < site->n_rules; i++) {
+		if (site->rules[i]->auth == NULL)
+			continue;
+		struct ordered_map_key key =
+			ordered_map_pair_key(site->rules[i]->auth->service_id, site->id);
+
+		if (add)
+			ordered_map_set(&sites->askers, key, sites);
+		else
+			ordered_map_remove(&sites->askers, key);
+	}
+}
+
+static struct ordered_map_iter begin_askers(const struct sites *sites, uint64_t authenticator_id)
+{
+	return ordered_map_seek(&sites->askers, ordered_map_pair_key(authenticator_id, 0));
+}
+
+static void mark_askers_dirty(struct sites *sites, uint64_t authenticator_id)
+{
+	struct ordered_map_iter it = begin_askers(sites, authenticator_id);
+
+	while (ordered_map_next_with_prefix(&it, authenticator_id) != NULL)
+		set_member(&sites->dirty, it.key.second, true);
+}
+
+/* An authenticator's site has the inside ports, so it is written in the same pass as its askers. */
+static void mark_authenticators_dirty(struct sites *sites, const struct ordered_map *batch,
+				      const Pb__HttpSite *asker)
+{
+	for (size_t i = 0; asker != NULL && i < asker->n_rules; i++) {
+		const Pb__HttpAuth *auth = asker->rules[i]->auth;
+
+		if (auth != NULL && auth->service_id != 0 &&
+		    !ordered_map_has(batch, ordered_map_id_key(auth->service_id)))
+			set_member(&sites->dirty, auth->service_id, true);
+	}
+}
+
+static void add_auth_port(Pb__HttpSite *site, uint32_t port)
+{
+	for (size_t i = 0; i < site->n_auth_ports; i++)
+		if (site->auth_ports[i]->port == port)
+			return;
+	Pb__HttpAuthPort *added = msg_new(&pb__http_auth_port__descriptor);
+
+	added->port = port;
+	msg_add(&site->auth_ports, &site->n_auth_ports, added);
+}
+
+/* Lists the ports at which sites ask this one. Those in `batch` are newer than the stored ones. */
+static void add_auth_ports(const struct sites *sites, const struct ordered_map *batch,
+			   Pb__HttpSite *site)
+{
+	struct ordered_map_iter it = begin_askers(sites, site->id);
+
+	if (store_service(sites->store, site->id) == NULL)
+		return;
+	while (ordered_map_next_with_prefix(&it, site->id) != NULL) {
+		const Pb__HttpSite *asker =
+			ordered_map_get(batch, ordered_map_id_key(it.key.second))
+				?: store_http_site(sites->store, it.key.second);
+
+		for (size_t i = 0; asker != NULL && i < asker->n_rules; i++)
+			if (asker->rules[i]->auth != NULL &&
+			    asker->rules[i]->auth->service_id == site->id)
+				add_auth_port(site, http_auth_port(asker->rules[i]->auth));
+	}
+}
+
 /* ---- following the store ---- */
 
 struct sites *sites_new(const struct store *store)
@@ -68,6 +145,7 @@ static void forget_all(struct sites *sites)
 	ordered_map_fini(&sites->restored);
 	ordered_map_fini(&sites->uncommitted);
 	ordered_map_fini(&sites->ports);
+	ordered_map_fini(&sites->askers);
 	sw_strmap_fini(&sites->owners, NULL);
 }
 
@@ -130,6 +208,9 @@ void sites_reset(struct sites *sites)
 				      as_value(o->id));
 			set_member(&sites->ports, site->rules[i]->inside_port, true);
 		}
+		for (size_t i = 0; i < site->n_auth_ports; i++)
+			set_member(&sites->ports, site->auth_ports[i]->inside_port, true);
+		index_asker(sites, site, true);
 	}
 }
 
@@ -139,10 +220,15 @@ static void sites_on_service_change(struct sites *sites, uint64_t id, const Pb__
 	const Pb__Cluster *cluster = store_cluster(sites->store);
 	bool contributes =
 		site_context_depends_on(cluster, old) || site_context_depends_on(cluster, updated);
+	bool may_matter = contributes || ordered_map_count(&sites->askers) > 0;
 
-	if (contributes && (old == NULL || updated == NULL || old->removing != updated->removing ||
-			    !msg_equal(&old->spec->base, &updated->spec->base)))
-		mark_all_dirty(sites, &sites->requesters);
+	if (may_matter && (old == NULL || updated == NULL || old->removing != updated->removing ||
+			   !msg_equal(&old->spec->base, &updated->spec->base))) {
+		if (contributes)
+			mark_all_dirty(sites, &sites->requesters);
+		mark_askers_dirty(sites, id);
+		mark_askers_dirty(sites, 0); /* it may be the one that they miss */
+	}
 	classify_service(sites, id, updated);
 }
 
@@ -218,6 +304,9 @@ static uint32_t find_inside_port(const Pb__HttpSite *site, uint32_t target)
 	for (size_t i = 0; site != NULL && i < site->n_rules; i++)
 		if (site->rules[i]->port == target && site->rules[i]->inside_port != 0)
 			return site->rules[i]->inside_port;
+	for (size_t i = 0; site != NULL && i < site->n_auth_ports; i++)
+		if (site->auth_ports[i]->port == target)
+			return site->auth_ports[i]->inside_port;
 	return 0;
 }
 
@@ -238,6 +327,14 @@ static uint32_t allocate_inside_port(struct sites *sites, struct sw_rand *rand)
 	return 0;
 }
 
+static uint32_t choose_inside_port(struct sites *sites, const Pb__HttpSite *site, uint32_t target,
+				   struct sw_rand *rand)
+{
+	return find_inside_port(store_http_site(sites->store, site->id), target)
+		       ?: find_inside_port(site, target)
+		       ?: allocate_inside_port(sites, rand);
+}
+
 static void assign_inside_ports(struct sites *sites, Pb__HttpSite *site, struct sw_rand *rand)
 {
 	const Pb__HttpSite *old = store_http_site(sites->store, site->id);
@@ -247,9 +344,7 @@ static void assign_inside_ports(struct sites *sites, Pb__HttpSite *site, struct 
 
 		if (rule->action != PB__HTTP_ACTION__ACTION_FORWARD)
 			continue;
-		rule->inside_port = find_inside_port(old, rule->port)
-					    ?: find_inside_port(site, rule->port)
-					    ?: allocate_inside_port(sites, rand);
+		rule->inside_port = choose_inside_port(sites, site, rule->port, rand);
 		if (rule->inside_port != 0)
 			continue;
 		rule->action = PB__HTTP_ACTION__ACTION_REFUSE;
@@ -258,16 +353,23 @@ static void assign_inside_ports(struct sites *sites, Pb__HttpSite *site, struct 
 				 "not all routes are served: the cluster serves %d ports already",
 				 INSIDE_PORT_COUNT);
 	}
+	/* If none is left, the port stays 0, and the nodes let nobody pass who needs it. */
+	for (size_t i = 0; i < site->n_auth_ports; i++)
+		site->auth_ports[i]->inside_port =
+			choose_inside_port(sites, site, site->auth_ports[i]->port, rand);
 	for (size_t i = 0; old != NULL && i < old->n_rules; i++)
 		if (find_inside_port(site, old->rules[i]->port) == 0)
 			set_member(&sites->ports, old->rules[i]->inside_port, false);
+	for (size_t i = 0; old != NULL && i < old->n_auth_ports; i++)
+		if (find_inside_port(site, old->auth_ports[i]->port) == 0)
+			set_member(&sites->ports, old->auth_ports[i]->inside_port, false);
 }
 
 static void write_site(struct sites *sites, struct store_tx *tx, Pb__HttpSite *owned_site)
 {
 	sw_automsg Pb__HttpSite *site = owned_site;
 	const Pb__HttpSite *old = store_http_site(sites->store, site->id);
-	bool is_empty = site->n_rules + site->n_problems == 0;
+	bool is_empty = site->n_rules + site->n_problems + site->n_auth_ports == 0;
 
 	if (old != NULL) {
 		site->version = old->version;
@@ -325,10 +427,20 @@ bool sites_run(struct sites *sites, struct store_tx *tx, struct sw_rand *rand, s
 		set_member(&sites->restored, site->id, maintenance_apply(tx, s, site));
 		ordered_map_set(&batch, it.key, site);
 		released |= release_places(sites, site);
+		mark_authenticators_dirty(sites, &batch, store_http_site(sites->store, site->id));
+		mark_authenticators_dirty(sites, &batch, site);
 	}
 	it = ordered_map_begin(&batch);
 	for (Pb__HttpSite *site; (site = ordered_map_next(&it)) != NULL;) {
 		claim_places(sites, site);
+		index_asker(sites, store_http_site(sites->store, site->id), false);
+		index_asker(sites, site, true);
+	}
+	it = ordered_map_begin(&batch);
+	for (Pb__HttpSite *site; (site = ordered_map_next(&it)) != NULL;)
+		add_auth_ports(sites, &batch, site);
+	it = ordered_map_begin(&batch);
+	for (Pb__HttpSite *site; (site = ordered_map_next(&it)) != NULL;) {
 		assign_inside_ports(sites, site, rand);
 		write_site(sites, tx, site);
 	}

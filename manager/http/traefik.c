@@ -2,9 +2,12 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/http/site.h"
+#include "manager/http/logins.h"
+#include "manager/http/traefik_advice.h"
 #include "manager/http/traefik_middleware.h"
 #include "manager/http/traefik_rule.h"
+#include "proto/format_features.h"
+#include "proto/http_auth.h"
 #include "proto/http_cookie.h"
 #include "proto/msg.h"
 
@@ -21,7 +24,8 @@ struct router {
 	struct traefik_section options;
 	struct traefik_terms terms;
 	struct traefik_effects effects;
-	bool schemes[2]; /* indexed by HttpRule.secure */
+	bool schemes[2];          /* indexed by HttpRule.secure */
+	struct traefik_rank rank; /* only its priorities are set */
 };
 
 static void router_fini(struct router *r)
@@ -44,8 +48,8 @@ static const char *find_unknown_option(const struct traefik_section *s, char *co
 
 static const char *find_unknown_router_option(const struct router *r)
 {
-	static char *const known[] = {"entrypoints", "middlewares",      "rule", "service",
-				      "tls",         "tls.certresolver", NULL};
+	static char *const known[] = {"entrypoints", "middlewares", "priority",         "rule",
+				      "service",     "tls",         "tls.certresolver", NULL};
 
 	return find_unknown_option(&r->options, known, "tls.domains[");
 }
@@ -109,7 +113,7 @@ static int read_backend(const struct traefik_section *s, const Pb__ServiceSpec *
 	uint64_t number = http_only_target_port(spec) ?: http_default_port(spec);
 
 	if (unknown != NULL || !traefik_is_true(traefik_option(s, known[2]) ?: "true"))
-		return sw_fail(err, SW_EUNSUPP, "%.80s is not supported", unknown ?: known[2]);
+		return traefik_refuse(unknown ?: known[2], err);
 	if ((port != NULL && !sw_parse_u64(port, UINT16_MAX, &number)) || number == 0 ||
 	    number == HTTP_SEVERAL_PORTS)
 		return sw_fail(err, SW_EINVAL,
@@ -137,12 +141,20 @@ static int find_backend(struct router *r, const struct traefik_labels *labels,
 		r->effects.rule->action = PB__HTTP_ACTION__ACTION_MOVED;
 		return 0;
 	}
+	if (name != NULL && sw_ends_with(name, "@internal"))
+		return sw_fail(
+			err, SW_EUNSUPP,
+			"%.80s is a part of Traefik itself, such as its dashboard: remove the "
+			"router, and use \"swarmctl dashboard\"",
+			name);
 	if (name == NULL && sw_strv_len(names) > 1)
 		return sw_fail(err, SW_EINVAL, "it must say which of the labels' services it uses");
 	if (name != NULL || names != NULL)
 		s = traefik_find_section(labels, TRAEFIK_SERVICES, name ?: names[0]);
 	if (name != NULL && s.n == 0)
-		return sw_fail(err, SW_ENOTFOUND, "these labels don't define the service %.80s",
+		return sw_fail(err, SW_ENOTFOUND,
+			       "these labels don't define the service %.80s: put the router's "
+			       "labels on the service that it leads to",
 			       name);
 	return read_backend(&s, spec, r->effects.rule, err);
 }
@@ -166,28 +178,85 @@ static const char *choose_strip_prefix(char *const *prefixes, const struct traef
 	return chosen;
 }
 
-/* Sets r->terms and r->schemes even if it fails. */
-static int read_router(struct router *r, const struct traefik_labels *labels,
-		       const struct traefik_labels *middlewares, const Pb__ServiceSpec *spec,
-		       struct sw_error *err)
+/* Sets r->terms, r->schemes and r->rank, even if it fails. */
+static int read_requests(struct router *r, struct sw_error *err)
 {
 	const char *rule = traefik_option(&r->options, "rule");
-	const char *unknown = find_unknown_router_option(r);
 	int rc = read_entry_points(r, err);
 
 	if (!r->schemes[false] && !r->schemes[true])
 		r->schemes[false] = r->schemes[true] = true;
 	rc = traefik_parse_rule(rule ?: "", &r->terms, err) ?: rc;
+	rc = traefik_read_priority(&r->options, &r->rank, err) ?: rc;
 	if (rule == NULL)
-		return sw_fail(err, SW_EINVAL, "it has no rule");
+		return sw_fail(err, SW_EINVAL,
+			       "it has no rule: add one, such as Host(`app.example.com`)");
+	return rc;
+}
+
+static struct traefik_rank rank_of(const struct router *r, size_t term, bool secure)
+{
+	struct traefik_rank rank = r->rank;
+
+	rank.term = &r->terms.items[term];
+	rank.secure = secure;
+	return rank;
+}
+
+static int check_priority(const struct router *r, const struct traefik_ranks *ranks,
+			  struct sw_error *err)
+{
+	for (size_t i = 0; i < r->terms.n; i++)
+		for (int secure = 1; secure >= 0; secure--) {
+			const struct traefik_rank rank = rank_of(r, i, secure);
+
+			if (r->schemes[secure] && traefik_ranks_is_in_doubt(ranks, &rank))
+				return sw_fail(err, SW_EUNSUPP,
+					       "its priority may put it behind a router for the "
+					       "whole host, "
+					       "but here the longer path wins: remove the "
+					       "priority, or give "
+					       "that router a lower one");
+		}
+	return 0;
+}
+
+/* The host in the URL means what it means to the project that defines the middleware. */
+static int name_authenticator(const struct store_tx *tx, struct traefik_effects *effects,
+			      struct sw_error *err)
+{
+	Pb__HttpAuth *auth = effects->rule->auth;
+	struct http_auth_url url;
+
+	if (http_auth_parse_url(auth->url, &url, err) != 0)
+		return SW_EINVAL;
+	auth->service = logins_name_authenticator(tx, effects->auth_project, url.host);
+	return 0;
+}
+
+/* Sets what read_requests does, even if it fails. */
+static int read_router(struct router *r, const struct traefik_labels *labels,
+		       const struct site_context *context, const Pb__ServiceSpec *spec,
+		       struct sw_error *err)
+{
+	const struct traefik_labels *middlewares = &context->middlewares;
+	const char *unknown = find_unknown_router_option(r);
+	int rc = read_requests(r, err);
+
+	if (rc == 0)
+		rc = check_priority(r, &context->ranks, err);
 	if (unknown != NULL)
-		return sw_fail(err, SW_EUNSUPP, "%.80s is not supported", unknown);
+		return traefik_refuse(unknown, err);
 	if (rc == 0)
 		rc = traefik_apply_middlewares(
 			middlewares, traefik_option(&r->options, "middlewares"), &r->effects, err);
+	if (rc == 0 && r->effects.rule->auth != NULL)
+		rc = name_authenticator(context->tx, &r->effects, err);
 	for (size_t i = 0; rc == 0 && i < r->terms.n; i++)
 		if (choose_strip_prefix(r->effects.strip_prefixes, &r->terms.items[i]) == NULL)
-			rc = sw_fail(err, SW_EUNSUPP, "only one prefix per path can be stripped");
+			rc = sw_fail(err, SW_EUNSUPP,
+				     "only one prefix per path can be stripped: give each its own "
+				     "router");
 	if (rc == 0 &&
 	    protobuf_c_message_get_packed_size(&r->effects.rule->base) > EFFECTS_MAX_BYTES)
 		rc = sw_fail(err, SW_ETOOBIG, "its headers, users and addresses exceed %d bytes",
@@ -220,7 +289,8 @@ static Pb__HttpRule *new_rule(const struct router *r, const struct traefik_term 
 }
 
 /* Returns false if a term has no host, so that no rule can stand for it. */
-static bool add_router_rules(Pb__HttpSite *site, const struct router *r, bool refuse)
+static bool add_router_rules(Pb__HttpSite *site, const char *name, const struct router *r,
+			     const struct traefik_ranks *ranks, bool refuse)
 {
 	bool complete = true;
 
@@ -228,10 +298,24 @@ static bool add_router_rules(Pb__HttpSite *site, const struct router *r, bool re
 		const struct traefik_term *t = &r->terms.items[i];
 
 		complete &= *t->host != 0;
-		for (int secure = 1; *t->host != 0 && secure >= 0; secure--)
-			if (r->schemes[secure])
+		for (int secure = 1; *t->host != 0 && secure >= 0; secure--) {
+			const struct traefik_rank rank = rank_of(r, i, secure);
+			const char *winner = traefik_ranks_find_winner(ranks, &rank);
+
+			if (!r->schemes[secure])
+				continue;
+			/* Nobody means to put a guard where it has no effect, so its requests are refused. */
+			if (winner == NULL || refuse || site_rule_has_guard(r->effects.rule))
 				msg_add(&site->rules, &site->n_rules,
-					new_rule(r, t, secure, refuse));
+					new_rule(r, t, secure, refuse || winner != NULL));
+			if (winner != NULL && !refuse)
+				site_add_problem(
+					site,
+					"router %.80s does not serve %s%s, because router %.80s "
+					"has a higher priority: remove one of the two, or lower "
+					"that priority",
+					name, t->host, t->path, winner);
+		}
 	}
 	return complete;
 }
@@ -243,15 +327,38 @@ static bool may_guard(const struct router *r, const struct traefik_labels *middl
 		.rule = msg_new(&pb__http_rule__descriptor)};
 
 	return find_unknown_router_option(r) != NULL ||
+	       traefik_option(&r->options, "priority") != NULL ||
 	       sw_ends_with(traefik_option(&r->options, "service") ?: "", "@internal") ||
 	       traefik_apply_middlewares(middlewares, traefik_option(&r->options, "middlewares"),
 					 &effects, NULL) != 0 ||
 	       site_rule_has_guard(effects.rule);
 }
 
+/* Compression changes no answer, so a router is served even if its wish can't be met in full. */
+static void settle_compression(Pb__HttpSite *site, const char *name,
+			       struct traefik_effects *effects, const Pb__Cluster *cluster)
+{
+	if (!effects->compresses)
+		return;
+	effects->rule->compress =
+		!effects->limits_compression &&
+		format_has(format_version_of_cluster(cluster), FEATURE_COMPRESSION);
+	if (effects->limits_compression)
+		site_add_problem(site,
+				 "the types to compress can't be chosen, so router "
+				 "%.80s" HTTP_UNCOMPRESSED_TEXT,
+				 name);
+	else if (!effects->rule->compress)
+		site_add_problem(site, "router %.80s" HTTP_UNCOMPRESSED_TEXT, name);
+	else if (effects->tunes_compression)
+		site_add_problem(site,
+				 "the options of compress are not read, so router "
+				 "%.80s" HTTP_OWN_COMPRESSION_TEXT,
+				 name);
+}
+
 static void add_routers(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
-			const struct traefik_labels *labels,
-			const struct traefik_labels *middlewares)
+			const struct traefik_labels *labels, const struct site_context *context)
 {
 	sw_autostrv char **names = traefik_section_names(labels, TRAEFIK_ROUTERS);
 	const char *unbounded_guard = NULL;
@@ -261,13 +368,14 @@ static void add_routers(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
 			.options = traefik_find_section(labels, TRAEFIK_ROUTERS, *name),
 			.effects.rule = msg_new(&pb__http_rule__descriptor)};
 		struct sw_error err;
-		bool failed = read_router(&r, labels, middlewares, spec, &err) != 0;
+		bool failed = read_router(&r, labels, context, spec, &err) != 0;
 
 		if (failed)
 			site_add_problem(site, "router %.80s is not served: %s", *name, err.msg);
-		else if (r.effects.compresses)
-			site_add_problem(site, "router %.80s" HTTP_UNCOMPRESSED_TEXT, *name);
-		if ((!failed || may_guard(&r, middlewares)) && !add_router_rules(site, &r, failed))
+		else
+			settle_compression(site, *name, &r.effects, context->cluster);
+		if ((!failed || may_guard(&r, &context->middlewares)) &&
+		    !add_router_rules(site, *name, &r, &context->ranks, failed))
 			unbounded_guard = *name;
 		if (protobuf_c_message_get_packed_size(&site->base) > SITE_MAX_BYTES) {
 			site_refuse_all(site);
@@ -303,8 +411,34 @@ bool traefik_has_routers(const Pb__ServiceSpec *spec)
 	return n > 0 && !traefik_is_false(sw_strmap_get(&labels.map, "enable"));
 }
 
+void traefik_share_ranks(struct traefik_ranks *ranks, const Pb__ServiceSpec *spec)
+{
+	sw_auto(traefik_labels) struct traefik_labels labels = {0};
+	sw_autostrv char **names = NULL;
+
+	if (traefik_has_priority(spec))
+		traefik_labels_read(&labels, spec);
+	if (traefik_is_enabled(&labels))
+		names = traefik_section_names(&labels, TRAEFIK_ROUTERS);
+	for (char **name = names; name != NULL && *name != NULL; name++) {
+		sw_auto(router) struct router r = {
+			.options = traefik_find_section(&labels, TRAEFIK_ROUTERS, *name)};
+
+		/* The terms of a rule that we can't read are wider than the rule. */
+		if (traefik_option(&r.options, "priority") == NULL || read_requests(&r, NULL) != 0)
+			continue;
+		for (size_t i = 0; i < r.terms.n; i++)
+			for (int secure = 1; secure >= 0; secure--) {
+				const struct traefik_rank rank = rank_of(&r, i, secure);
+
+				if (r.schemes[secure])
+					traefik_ranks_add(ranks, *name, &rank);
+			}
+	}
+}
+
 void traefik_add_rules(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
-		       const struct traefik_labels *middlewares)
+		       const struct site_context *context)
 {
 	sw_auto(traefik_labels) struct traefik_labels labels = {0};
 
@@ -317,7 +451,7 @@ void traefik_add_rules(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
 		if (traefik_count_labels(spec, unsupported[i].prefix) > 0)
 			site_add_problem(site, "%s", unsupported[i].what);
 	traefik_labels_read(&labels, spec);
-	add_routers(site, spec, &labels, middlewares);
+	add_routers(site, spec, &labels, context);
 	/* Whether Traefik would serve them depends on a setting that we can't see. */
 	if (!traefik_is_enabled(&labels) && site->n_rules > 0) {
 		site_refuse_all(site);

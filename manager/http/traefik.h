@@ -5,13 +5,12 @@
  */
 #pragma once
 
-#include "manager/http/traefik_labels.h"
+#include "manager/http/site.h"
 
 /** Whether the service has routers, and does not turn them off with "traefik.enable". */
 bool traefik_has_routers(const Pb__ServiceSpec *spec);
-/**
- * Adds rules and problems to the site. Several rules may match the same requests. `middlewares`
- * comes from traefik_share_middlewares.
- */
+/** Adds the service's routers that have a priority, since they may outrank any other's. */
+void traefik_share_ranks(struct traefik_ranks *ranks, const Pb__ServiceSpec *spec);
+/** Adds rules and problems to the site. Several rules may match the same requests. */
 void traefik_add_rules(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
-		       const struct traefik_labels *middlewares);
+		       const struct site_context *context);

@@ -2,11 +2,17 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/http/traefik_advice.h"
+#include "proto/container.h"
+#include "proto/http_auth.h"
 #include "proto/http_route.h"
 #include "proto/msg.h"
 
-/* An option that no label can have, because keys are lowercase. */
+/* Options that no label can have, because keys are lowercase. */
 #define CONFLICT "CONFLICT"
+#define PROJECT \
+	"PROJECT" /* of a forwardauth, whose address means another service in each project */
+#define AUTH_ADDRESS "forwardauth.address"
 
 enum {
 	MIDDLEWARES_MAX = 32, /* per router; this also ends a chain that contains itself */
@@ -215,18 +221,65 @@ static int apply_compress(const struct setting *s)
 	return 0;
 }
 
+static int apply_compress_option(const struct setting *s)
+{
+	s->effects->compresses = s->effects->tunes_compression = true;
+	return 0;
+}
+
+static int apply_included_types(const struct setting *s)
+{
+	s->effects->compresses = s->effects->limits_compression = true;
+	return 0;
+}
+
+/* The usual exceptions are streams and media, which we never compress. */
+static int apply_excluded_types(const struct setting *s)
+{
+	static const char *const ours[] = {"html", "css", "javascript", "json", "xml"};
+
+	s->effects->compresses = true;
+	for (size_t i = 0; i < SW_COUNT(ours); i++)
+		s->effects->limits_compression |= strcasestr(s->value, ours[i]) != NULL;
+	return 0;
+}
+
+static int apply_forward_auth(const struct setting *s)
+{
+	if (s->effects->rule->auth != NULL)
+		return sw_fail(s->err, SW_EUNSUPP, "forwardauth can be used only once per router");
+	Pb__HttpAuth *auth = s->effects->rule->auth = msg_new(&pb__http_auth__descriptor);
+
+	msg_set_str(&auth->url, s->value);
+	auth->headers =
+		traefik_split_list(traefik_option(s->section, "forwardauth.authresponseheaders"));
+	auth->n_headers = sw_strv_len(auth->headers);
+	auth->request_headers =
+		traefik_split_list(traefik_option(s->section, "forwardauth.authrequestheaders"));
+	auth->n_request_headers = sw_strv_len(auth->request_headers);
+	s->effects->auth_project = traefik_option(s->section, PROJECT) ?: "";
+	return http_auth_check(auth, s->err) != 0 ? sw_wrap(s->err, "forwardauth") : 0;
+}
+
 static int apply_chain(const struct setting *s)
 {
 	return traefik_apply_middlewares(s->shared, s->value, s->effects, s->err);
 }
 
 static const struct known_option options[] = {
+	{.name = PROJECT},
 	{"basicauth.realm", .needs = "basicauth.users"},
 	{"basicauth.removeheader", apply_remove_header, .needs = "basicauth.users"},
 	{"basicauth.users", apply_users},
 	{"chain.middlewares", apply_chain},
 	{"compress", apply_compress},
-	{"compress.", apply_compress},
+	{"compress.", apply_compress_option},
+	{"compress.excludedcontenttypes", apply_excluded_types},
+	{"compress.includedcontenttypes", apply_included_types},
+	{AUTH_ADDRESS, apply_forward_auth},
+	{"forwardauth.authrequestheaders", .needs = AUTH_ADDRESS},
+	{"forwardauth.authresponseheaders", .needs = AUTH_ADDRESS},
+	{"forwardauth.trustforwardheader", check_flag, .needs = AUTH_ADDRESS},
 	{"headers.browserxssfilter", apply_header_flag, "x-xss-protection", "1; mode=block"},
 	{"headers.contentsecuritypolicy", apply_response_header, "content-security-policy"},
 	{"headers.contenttypenosniff", apply_header_flag, "x-content-type-options", "nosniff"},
@@ -262,7 +315,7 @@ static int apply_setting(struct setting s)
 			s.option = &options[i];
 	}
 	if (s.option == NULL)
-		return sw_fail(s.err, SW_EUNSUPP, "%.80s is not supported", s.name);
+		return traefik_refuse(s.name, s.err);
 	if (strlen(s.value) > VALUE_MAX)
 		return sw_fail(s.err, SW_ETOOBIG, "%.80s is longer than %d bytes", s.name,
 			       VALUE_MAX);
@@ -274,14 +327,28 @@ static int apply_setting(struct setting s)
 static int apply_middleware(const struct traefik_labels *shared, const char *name,
 			    struct traefik_effects *effects, struct sw_error *err)
 {
-	struct traefik_section section = traefik_find_section(shared, TRAEFIK_MIDDLEWARES, name);
+	/* Traefik's own files are not read, so a label with the same name stands in for them. */
+	bool has_provider = sw_ends_with(name, "@file") || sw_ends_with(name, "@docker") ||
+			    sw_ends_with(name, "@swarm");
+	size_t len = strcspn(name, has_provider ? "@" : "");
+	sw_autofree char *label_name = sw_strndup(name, len);
+	struct traefik_section section =
+		traefik_find_section(shared, TRAEFIK_MIDDLEWARES, label_name);
 
 	if (++effects->n_applied > MIDDLEWARES_MAX)
 		return sw_fail(err, SW_ETOOBIG, "it has more than %d middlewares", MIDDLEWARES_MAX);
 	if (section.n == 0)
-		return sw_fail(err, SW_ENOTFOUND, "no label defines the middleware %.80s", name);
+		return sw_fail(err, SW_ENOTFOUND,
+			       "no label defines the middleware %.80s, and Traefik's own files are "
+			       "not read: "
+			       "give any service the label traefik.enable=true, and a label "
+			       "traefik." TRAEFIK_MIDDLEWARES
+			       "%.80s.TYPE.OPTION=VALUE for each of its options",
+			       name, label_name);
 	if (traefik_option(&section, CONFLICT) != NULL)
-		return sw_fail(err, SW_EINVAL, "services define the middleware %.80s differently",
+		return sw_fail(err, SW_EINVAL,
+			       "services define the middleware %.80s differently: define it once, "
+			       "or give each its own name",
 			       name);
 	for (size_t i = 0; i < section.n; i++) {
 		const struct sw_strmap_entry *e = &section.entries[i];
@@ -318,6 +385,17 @@ static bool same_section(const struct traefik_section *a, const struct traefik_s
 	return a->n == b->n;
 }
 
+static void note_project_of_login(struct traefik_labels *own, const char *name,
+				  const Pb__ServiceSpec *spec)
+{
+	struct traefik_section section = traefik_find_section(own, TRAEFIK_MIDDLEWARES, name);
+	const char *project = msg_kv_get(spec->labels, spec->n_labels, STACK_LABEL) ?: "";
+	sw_autofree char *key = sw_asprintf(TRAEFIK_MIDDLEWARES "%s." PROJECT, name);
+
+	if (traefik_option(&section, AUTH_ADDRESS) != NULL)
+		sw_strmap_set(&own->map, key, (void *)project);
+}
+
 void traefik_share_middlewares(struct traefik_labels *shared, const Pb__ServiceSpec *spec)
 {
 	sw_auto(traefik_labels) struct traefik_labels own = {0};
@@ -328,6 +406,7 @@ void traefik_share_middlewares(struct traefik_labels *shared, const Pb__ServiceS
 	if (traefik_is_enabled(&own))
 		names = traefik_section_names(&own, TRAEFIK_MIDDLEWARES);
 	for (char **name = names; name != NULL && *name != NULL; name++) {
+		note_project_of_login(&own, *name, spec);
 		struct traefik_section added =
 			traefik_find_section(&own, TRAEFIK_MIDDLEWARES, *name);
 		struct traefik_section known =

@@ -11,6 +11,9 @@ struct traefik_effects {
 	bool redirects; /* plain requests, to HTTPS */
 	bool permanently;
 	bool compresses;
+	bool limits_compression;  /* to fewer types than we would compress */
+	bool tunes_compression;   /* with any other option */
+	const char *auth_project; /* which defines the forwardauth; borrowed from a spec */
 	unsigned n_applied;
 };
 

@@ -82,7 +82,10 @@ static struct traefik_term term_of(struct parser *p, const char *matcher, char *
 		if (http_check_host(argument, err) == 0)
 			snprintf(t.host, sizeof t.host, "%s", argument);
 	} else if (strcasecmp(matcher, "Path") != 0 && strcasecmp(matcher, "PathPrefix") != 0) {
-		sw_fail(err, SW_EUNSUPP, "the matcher %.40s is not supported", matcher);
+		sw_fail(err, SW_EUNSUPP,
+			"the matcher %.40s is not supported: use Host, Path and PathPrefix, or "
+			"x-http for a wildcard host",
+			matcher);
 	} else if (*argument == 0) {
 		sw_fail(err, SW_EINVAL, "its rule has an empty path");
 	} else if (http_check_path(argument, err) == 0) {
@@ -121,7 +124,9 @@ static void parse_operand(struct parser *p, struct traefik_terms *terms)
 	if (++p->depth > DEPTH_MAX) {
 		give_up(p, "is nested too deeply");
 	} else if (accept_token(p, "!")) {
-		sw_fail(&p->err, SW_EUNSUPP, "\"!\" in a rule is not supported");
+		sw_fail(&p->err, SW_EUNSUPP,
+			"\"!\" in a rule is not supported: give the excepted path a router of its "
+			"own");
 		parse_operand(p, &negated);
 		add_term(p, terms, &any_request);
 	} else if (accept_token(p, "(")) {
@@ -193,6 +198,8 @@ int traefik_parse_rule(const char *text, struct traefik_terms *ret, struct sw_er
 		return sw_fail(err, p.err.code, "%s", p.err.msg);
 	for (size_t i = 0; i < ret->n; i++)
 		if (*ret->items[i].host == 0)
-			return sw_fail(err, SW_EUNSUPP, "its rule names no host");
+			return sw_fail(
+				err, SW_EUNSUPP,
+				"its rule names no host: add one, such as Host(`app.example.com`)");
 	return ret->n > 0 ? 0 : sw_fail(err, SW_EINVAL, "its rule matches no request");
 }

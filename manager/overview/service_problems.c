@@ -60,8 +60,8 @@ static void check_certificates(struct survey *sv, const Pb__Service *s, const Pb
 static void check_refused_routes(struct survey *sv, const Pb__Service *s, const Pb__HttpSite *site)
 {
 	/* A service that is served in part is listed only for a while. */
-	bool is_old_news =
-		http_site_forwards(site) && sv->context->now_ms - site->updated_ms >= NOTICE_TTL_MS;
+	bool is_old_news = http_site_forwards(site) && !http_site_lacks_authenticator(site) &&
+			   sv->context->now_ms - site->updated_ms >= NOTICE_TTL_MS;
 	size_t n_harmless = 0;
 
 	for (size_t i = 0; i < site->n_problems; i++)

@@ -7,6 +7,7 @@
 #include "manager/scope/limits.h"
 #include "manager/scope/owner.h"
 #include "manager/scope/protection.h"
+#include "manager/scope/shared_middlewares.h"
 #include "manager/scope/shared_names.h"
 #include "proto/compose_container.h"
 #include "proto/container.h"
@@ -218,6 +219,7 @@ static void add_labels(struct outside *o, Pb__KeyValue *const *labels, size_t n)
 
 		if (label_reaches_beyond_project(l->key) && !names_own_project)
 			outside_add(o, "labels", false, "label %s=%s", l->key, l->value);
+		shared_middlewares_add(o, l->key);
 	}
 }
 

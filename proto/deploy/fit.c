@@ -11,13 +11,34 @@
 #include "proto/secret_env.h"
 #include "proto/service_state.h"
 
-/* A manager of an earlier release would serve the route without its cookie. */
-static int check_sticky_routes(const Pb__ServiceSpec *s, uint32_t format, struct sw_error *err)
+/* A manager of an earlier release would serve the route without these. */
+static int check_route_features(const Pb__HttpRoute *route, uint32_t format, struct sw_error *err)
 {
-	for (size_t i = 0; i < s->n_http; i++)
-		if (s->http[i]->sticky != NULL)
-			return format_require(format, FEATURE_STICKY_ROUTES, "a sticky route", err);
-	return 0;
+	const struct {
+		bool is_used;
+		enum format_feature feature;
+		const char *what;
+	} features[] = {
+		{route->sticky != NULL, FEATURE_STICKY_ROUTES, "a sticky route"},
+		{route->auth != NULL, FEATURE_ROUTE_LOGINS, "a route with \"auth\""},
+		{route->compress, FEATURE_COMPRESSION, "a route with \"compress\""},
+		{route->plain, FEATURE_PLAIN_TWINS, "a route with \"plain\""},
+	};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < SW_COUNT(features); i++)
+		if (features[i].is_used)
+			rc = format_require(format, features[i].feature, features[i].what, err);
+	return rc;
+}
+
+static int check_features_of_routes(const Pb__ServiceSpec *s, uint32_t format, struct sw_error *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < s->n_http; i++)
+		rc = check_route_features(s->http[i], format, err);
+	return rc;
 }
 
 int fit_check_routes(const Pb__ServiceSpec *s, uint32_t format, struct sw_error *err)
@@ -27,7 +48,7 @@ int fit_check_routes(const Pb__ServiceSpec *s, uint32_t format, struct sw_error 
 			       "service %s: routes need format version %s: see \"swarmctl cluster "
 			       "inspect\"",
 			       s->name, format_version_text(FEATURE_ROUTES).text);
-	return check_sticky_routes(s, format, err);
+	return check_features_of_routes(s, format, err);
 }
 
 static int check_anchors(const Pb__ServiceSpec *s, uint32_t format, struct sw_error *err)
@@ -113,7 +134,7 @@ static int fit_service(Pb__ServiceSpec *s, struct fit_target target, char ***war
 	if (!rules_of_service(s)->drops_optional_settings)
 		return fit_check_routes(s, target.format, err)
 			       ?: check_anchors(s, target.format, err);
-	if (check_sticky_routes(s, target.format, err) != 0 ||
+	if (check_features_of_routes(s, target.format, err) != 0 ||
 	    check_anchors(s, target.format, err) != 0)
 		return err->code;
 	sw_autostrv char **dropped = drop_optional_settings(s, target);

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/http/site.h"
+#include "proto/http_auth.h"
 #include "proto/http_cookie.h"
 #include "proto/http_log.h"
 #include "proto/http_route.h"
@@ -36,6 +37,10 @@ static const char *const keys[] = {
 	"middlewares.a.",
 	"routers.",
 	"services.",
+	"routers.r.priority",
+	"routers.s.priority",
+	"middlewares.a.forwardauth.address",
+	"middlewares.a.forwardauth.authresponseheaders",
 };
 
 static void set_label(Pb__ServiceSpec *spec, const char *key, const char *value)
@@ -52,6 +57,7 @@ static void read_guards(const uint8_t *data, size_t n, char *text)
 	sw_automsg Pb__HttpRate *rate = NULL;
 	sw_autostrv char **users = NULL;
 	struct http_log_entry e;
+	struct http_auth_url url;
 
 	(void)!http_check_location(text, NULL);
 	(void)!http_check_redirect(&(Pb__HttpRedirect){.pattern = text, .replacement = (char *)"/"},
@@ -60,9 +66,15 @@ static void read_guards(const uint8_t *data, size_t n, char *text)
 	if (http_parse_users(data, n, &users, NULL) == 0)
 		for (char **user = users; *user != NULL; user++)
 			SW_ASSERT(http_is_user(*user));
-	if (http_log_parse((const char *)data, n, &e))
-		SW_ASSERT(!http_log_has_host(&e, "\t") &&
-			  (*http_log_reason(&e) == 0) == e.is_by_task);
+	/* Both go into the request that the proxy writes. */
+	if (http_auth_parse_url(text, &url, NULL) == 0)
+		SW_ASSERT(strpbrk(url.host, " \t\r\n") == NULL && *url.target == '/' &&
+			  strpbrk(url.target, " \t\r\n") == NULL);
+	if (!http_log_parse((const char *)data, n, &e))
+		return;
+	sw_autofree char *reason = http_log_reason(&e);
+
+	SW_ASSERT(!http_log_has_host(&e, "\t") && (*reason == 0) == e.is_by_task);
 }
 
 static void read_cookie(const Pb__HttpRoute *route, const char *text)

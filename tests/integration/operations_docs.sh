@@ -70,6 +70,7 @@ check_doc_example n1 'curl -f http://127.0.0.1:9323/healthz'
 check "the test post reports that nothing listens at the webhook's address" output_matches "Webhook 1 .*connect" \
 	not run_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only alert --webhook-test'
 check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only alert,stack.update'
+check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only alert,registry.newer_image'
 check_doc_example n1 'swarmctl update --webhook-rm WEBHOOK'
 
 echo "== data.md"

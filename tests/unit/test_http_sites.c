@@ -6,6 +6,7 @@
  *
  *	deploy STACK YAML    deploys and prunes
  *	rm STACK
+ *	down STACK           removes it, and ends its tasks, so that it can be deployed again
  *	settings TEXT        replaces the HttpSettings
  *	describe NODE TEXT   edits the node's description
  *	tasks SERVICE TEXT   edits the service's tasks; "|" stands for a semicolon
@@ -20,6 +21,7 @@
 #include "cli/compose/compose.h"
 #include "manager/dispatch/assigner.h"
 #include "manager/monitor/http_metrics.h"
+#include "proto/http_auth.h"
 #include "proto/http_route.h"
 #include "proto/http_status.h"
 #include "tests/lib/assignments.h"
@@ -83,12 +85,35 @@ static void end(void)
 	world_free(world);
 }
 
+/* Replaces the ID, which must lead to an inside port, with whether there is one. */
+static void check_authenticator(Pb__HttpAuth *auth)
+{
+	const Pb__HttpSite *site = store_http_site(world->store, auth->service_id);
+	size_t n_ways = 0;
+
+	if (auth->service_id == 0)
+		return;
+	assert_int_equal(auth->service_id, find_service(world, auth->service)->id);
+	for (size_t i = 0; site != NULL && i < site->n_auth_ports; i++)
+		n_ways += site->auth_ports[i]->port == http_auth_port(auth) &&
+			  site->auth_ports[i]->inside_port != 0;
+	assert_int_equal(n_ways, 1);
+	auth->service_id = 1;
+}
+
 static void show_rule(const Pb__HttpRule *rule)
 {
 	sw_automsg Pb__HttpRule *rest = msg_clone(&rule->base);
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 16);
 
-	assert_int_equal(rule->inside_port != 0, rule->action == PB__HTTP_ACTION__ACTION_FORWARD);
+	bool is_guarded = rule->action == PB__HTTP_ACTION__ACTION_FORWARD_GUARDED;
+
+	assert_int_equal(rule->inside_port != 0,
+			 is_guarded || rule->action == PB__HTTP_ACTION__ACTION_FORWARD);
+	/* An older node would forward the request unchecked, if it knew the action. */
+	assert_int_equal(is_guarded, rule->auth != NULL || rule->n_reserved_headers > 0);
+	if (rule->auth != NULL)
+		check_authenticator(rest->auth);
 	msg_text_edit(rest, "-host -path -secure -inside_port");
 	if (!http_rule_needs_certificate(rule))
 		rest->certificate = 0;
@@ -106,6 +131,9 @@ static void show_view(int node, const Pb__HttpView *v)
 				store_service(world->store, v->sites[i]->id)->spec->name));
 		for (size_t k = 0; k < v->sites[i]->n_rules; k++)
 			show_rule(v->sites[i]->rules[k]);
+		for (size_t k = 0; k < v->sites[i]->n_auth_ports; k++)
+			say(sw_asprintf("  checks logins on port %u",
+					v->sites[i]->auth_ports[k]->port));
 	}
 	if (v->n_removed_sites > 0)
 		say(sw_asprintf("n%d drops sites: %zu", node, v->n_removed_sites));
@@ -184,6 +212,22 @@ static void do_rm(char *args)
 
 	assert_int_equal(
 		handle_request(world, ctl_tx_for_stack_remove, &(Pb__Ref){.ref = args}, reply), 0);
+}
+
+static void do_down(char *args)
+{
+	struct store_iter it = {0};
+
+	do_rm(args);
+	run_until_idle(world);
+	struct store_tx *tx = store_tx_new(world->store, world->now_ms);
+
+	for (const struct store_object *o;
+	     (o = store_next(world->store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		if (((const Pb__Task *)o)->desired > PB__TASK_STATE__TASK_RUNNING)
+			msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_TASK, o->id),
+				      "state: TASK_SHUTDOWN");
+	commit_and_free(tx);
 }
 
 static void do_settings(char *args)
@@ -295,10 +339,19 @@ static void do_elect(char *args)
 static void run(struct transcript *t, const char *line)
 {
 	static const struct transcript_command commands[] = {
-		{"deploy", do_deploy},           {"rm", do_rm},           {"settings", do_settings},
-		{"describe", do_describe},       {"tasks", do_tasks},     {"probed", do_probed},
-		{"certificate", do_certificate}, {"explain", do_explain}, {"metrics", do_metrics},
-		{"ingress", do_ingress},         {"elect", do_elect},     {"cluster", do_cluster},
+		{"deploy", do_deploy},
+		{"rm", do_rm},
+		{"settings", do_settings},
+		{"describe", do_describe},
+		{"tasks", do_tasks},
+		{"probed", do_probed},
+		{"certificate", do_certificate},
+		{"explain", do_explain},
+		{"metrics", do_metrics},
+		{"ingress", do_ingress},
+		{"elect", do_elect},
+		{"cluster", do_cluster},
+		{"down", do_down},
 	};
 
 	transcript = t;

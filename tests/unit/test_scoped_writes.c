@@ -114,6 +114,69 @@ static void a_gift_allows_only_itself(void **state)
 	}
 }
 
+#define ASKS_NEIGHBOR(rest)                                                   \
+	"http { host: \"a.example\" port: 80 auth { service: shop_x_db url: " \
+	"\"http://shop_x_db:" rest "\" } }"
+
+static void each_url_of_a_neighbor_needs_its_own_gift(void **state)
+{
+	struct world *w = world_with_shop();
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	(void)state;
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 6");
+	commit(w, tx);
+	store_tx_free(tx);
+	expect_success(w, deploy_web(w, FULL, "http { host: \"a.example\" port: 80 }", ""));
+	expect_refusal(w, deploy_web(w, CI, ASKS_NEIGHBOR("4180/"), ""),
+		       "service shop_x_db as the authenticator http://shop_x_db:4180/");
+	expect_success(w, deploy_web(w, FULL, ASKS_NEIGHBOR("4180/"), ""));
+	expect_success(w, attempt(w, BY_UP, ASKS_NEIGHBOR("4180/")));
+	expect_refusal(w, deploy_web(w, CI, ASKS_NEIGHBOR("5432/"), ""), "http://shop_x_db:5432/");
+	expect_refusal(w, deploy_web(w, CI, ASKS_NEIGHBOR("4180/admin"), ""), ":4180/admin");
+	world_free(w);
+}
+
+#define DEFINES_LOGIN                                                                \
+	"labels { key: \"traefik.http.middlewares.SSO.forwardAuth.address\" value: " \
+	"\"http://web/\" }"
+
+static void let_neighbor_list_login(struct world *w)
+{
+	MUST(w, FULL, "StackApply",
+	     "spec { name: wiki services { name: wiki_web replicas: 1 " LABEL_OF(
+		     "wiki") "labels { key: \"traefik.http.routers.a.middlewares\" value: \"zip, "
+			     "sso@file\" } "
+			     "task { container { image: i } } } }");
+}
+
+static void a_key_cannot_become_the_authenticator_of_a_neighbor(void **state)
+{
+	struct world *w = world_with_shop();
+
+	(void)state;
+	expect_refusal(w, deploy_web(w, CI, DEFINES_LOGIN, ""),
+		       "label traefik.http.middlewares.SSO");
+	expect_success(w, deploy_web(w, FULL, DEFINES_LOGIN, ""));
+	expect_success(w, deploy_web(w, CI, "", ""));
+	/* The label was given for the project's own routes. */
+	let_neighbor_list_login(w);
+	expect_refusal(w, deploy_web(w, CI, DEFINES_LOGIN, ""),
+		       "the middleware SSO of another project's routes");
+	world_free(w);
+}
+
+static void a_login_that_a_neighbor_has_chosen_can_still_be_deployed(void **state)
+{
+	struct world *w = world_with_shop();
+
+	(void)state;
+	expect_success(w, deploy_web(w, FULL, DEFINES_LOGIN, ""));
+	let_neighbor_list_login(w);
+	expect_success(w, attempt(w, BY_UP, DEFINES_LOGIN));
+	world_free(w);
+}
+
 static void data_and_paths_cannot_be_claimed(void **state)
 {
 	struct world *w = world_with_shop();
@@ -544,6 +607,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_reach_is_refused_in_every_way_until_it_is_given),
 		cmocka_unit_test(a_gift_allows_only_itself),
+		cmocka_unit_test(each_url_of_a_neighbor_needs_its_own_gift),
+		cmocka_unit_test(a_key_cannot_become_the_authenticator_of_a_neighbor),
+		cmocka_unit_test(a_login_that_a_neighbor_has_chosen_can_still_be_deployed),
 		cmocka_unit_test(data_and_paths_cannot_be_claimed),
 		cmocka_unit_test(root_is_not_handed_out_unawares),
 		cmocka_unit_test(a_backup_command_enters_no_task_that_an_exec_could_not),

@@ -55,3 +55,44 @@ update_often() { # SERVICE COUNT
 	local i
 	for ((i = 0; i < $2; i++)); do ctl n1 service update -q --update-monitor 100ms --force "$1" >/dev/null || return; done
 }
+
+door_client() { outside /usr/bin/python3 "$integration_dir/http/door_client.py" "$@"; }
+host_program_mounts() { # prints the items of "volumes" with which a container can run this host's programs
+	local directory
+	for directory in /usr /lib /lib64; do
+		[ ! -d $directory ] || echo "      - $directory:$directory:ro"
+	done
+}
+# Prints the keys of a service that runs door_server.py, with this host's Python. Give them to `deploy`.
+door_server_keys() {
+	printf '    image: busybox\n    init: true\n    command: /usr/bin/python3 /door_server.py /pem\n    configs: [pem]\n    volumes:\n'
+	host_program_mounts
+	echo "      - $integration_dir/http/door_server.py:/door_server.py:ro"
+}
+
+use_oauth2_proxy() { # sets $oauth2_proxy
+	oauth2_proxy=$repo_dir/build/oauth2-proxy/bin/oauth2-proxy
+	[ -x "$oauth2_proxy" ] ||
+		micromamba create -qy -p "$repo_dir/build/oauth2-proxy" --override-channels -c conda-forge oauth2-proxy ||
+		{ echo "skipped: micromamba can't install oauth2-proxy"; exit 77; }
+}
+# Prints the keys of a service that runs it as its manual describes for Traefik, with a static upstream. The provider
+# is never contacted, because the user ann logs in with a password.
+oauth2_proxy_keys() {
+	echo "ann:{SHA}$(printf sesame | openssl sha1 -binary | base64)" >"$work_dir/htpasswd"
+	cat <<YML
+    image: busybox
+    volumes:
+$(host_program_mounts)
+      - $oauth2_proxy:/oauth2-proxy:ro
+      - $work_dir/htpasswd:/htpasswd:ro
+    command: >-
+      /oauth2-proxy --http-address=0.0.0.0:4180 --upstream=static://202 --reverse-proxy --set-xauthrequest
+      --skip-provider-button --provider=github --login-url=https://provider.test/authorize --client-id=a --client-secret=b
+      --email-domain=* --cookie-secret=0123456789abcdef --htpasswd-file=/htpasswd --request-logging=false
+YML
+}
+log_in() { # HOST: prints ann's session cookie
+	fetch n1 "https://$1/oauth2/sign_in" -d 'username=ann&password=sesame' -o /dev/null -w '%header{set-cookie}' |
+		grep -o '^_oauth2_proxy=[^;]*'
+}
