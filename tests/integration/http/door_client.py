@@ -120,12 +120,13 @@ def events(address, url, content_type, *options):
     query = urllib.parse.urlencode({"id": os.getpid(), "type": content_type})
     curl = subprocess.Popen(["curl", "-sSNk", "-m", "60", "--noproxy", "*", "--compressed", "--connect-to",
                              f"::{address}:", *options, f"{url}/events?{query}"], stdout=subprocess.PIPE)
-    side = connect(address, 443, "app.test")
+    scheme, _, host = url.partition("://")
+    side = connect(address, 443, host) if scheme == "https" else http.client.HTTPConnection(address)
     delays = []
     while line := curl.stdout.readline():
         assert curl.stdout.readline() == b"\n", line
         delays.append(time.monotonic() - float(line.split()[1]))
-        side.request("GET", f"/seen?{query}")
+        side.request("GET", f"/seen?{query}", None, {"Host": host, "Cookie": "authelia_session=good"})
         side.getresponse().read()
     print(f"{len(delays)} events, delayed by ms:", *(round(1000 * delay) for delay in delays))
     # A busy machine delays some events, but a kernel that waits for more data delays each by 200 ms.
