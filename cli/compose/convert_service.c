@@ -13,6 +13,7 @@
 #include "proto/container.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
+#include "proto/restart_label.h"
 
 static void convert_image(struct converter *c, Pb__ServiceSpec *out,
 			  const struct yaml_node *service, const struct compose_path *path)
@@ -307,7 +308,15 @@ static void set_anonymous_policy(const struct converter *c, Pb__ServiceSpec *out
 			   anonymous_policy_names[may_move ? ANONYMOUS_KEEP : ANONYMOUS_WAIT]);
 }
 
-/* Keeps `container_name` and `expose` for routes, and for readers of the Docker socket. */
+static bool restarts_unless_stopped(const struct yaml_node *service)
+{
+	bool is_overridden = yaml_get(yaml_get(service, "deploy"), "restart_policy") != NULL;
+
+	return !is_overridden &&
+	       sw_streq(yaml_get_text(service, "restart") ?: "", RESTART_UNLESS_STOPPED);
+}
+
+/* Keeps what routes and readers of the Docker socket need, but no field of the spec holds. */
 static void add_labels_for_clients(struct converter *c, Pb__ServiceSpec *out,
 				   const struct yaml_node *service, const struct compose_path *path)
 {
@@ -318,6 +327,8 @@ static void add_labels_for_clients(struct converter *c, Pb__ServiceSpec *out,
 
 	if (!sw_is_empty(name) && c->loader->options->compose_rules)
 		msg_kv_set(&out->labels, &out->n_labels, CONTAINER_NAME_LABEL, name);
+	if (c->loader->options->compose_rules && restarts_unless_stopped(service))
+		msg_kv_set(&out->labels, &out->n_labels, RESTART_LABEL, RESTART_UNLESS_STOPPED);
 	if (c->loader->options->compatibility)
 		msg_kv_set(&out->labels, &out->n_labels, COMPATIBILITY_LABEL, "true");
 	for (size_t i = 0; expose != NULL && i < expose->n_children; i++) {

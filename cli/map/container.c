@@ -20,6 +20,7 @@
 #include "proto/image_name.h"
 #include "proto/log_driver.h"
 #include "proto/msg.h"
+#include "proto/restart_label.h"
 #include "proto/task_state.h"
 
 static const char *const state_names[] = {"created", "running",  "restarting",
@@ -152,9 +153,20 @@ static void prefix_capabilities(json_t *names)
 	}
 }
 
+static const char *policy_name(const Pb__RestartPolicy *restart, const Pb__TaskAssignment *a)
+{
+	static const char *const names[] = {"always", "on-failure", "no", NULL};
+
+	if (restart == NULL)
+		return "no";
+	/* The label is the service's, but a one-off or an outdated task may have another policy. */
+	if (restart->condition == PB__RESTART_CONDITION__RESTART_ANY && restart_label_is_set(a))
+		return RESTART_UNLESS_STOPPED;
+	return docker_enum_name(names, restart->condition);
+}
+
 static void write_host_config(json_t *host_config, const Pb__Container *c)
 {
-	static const char *const policy_names[] = {"always", "on-failure", "no", NULL};
 	static const Pb__Resources unlimited = PB__RESOURCES__INIT;
 	const Pb__TaskSpec *spec = c->revision->task;
 	/* In swarm mode, the policy and the networks belong to the service. */
@@ -169,8 +181,7 @@ static void write_host_config(json_t *host_config, const Pb__Container *c)
 			      : names_network          ? spec->networks[0]->name
 						       : "bridge");
 	set_json_text_at_path(host_config, "RestartPolicy.Name",
-			      restart != NULL ? docker_enum_name(policy_names, restart->condition)
-					      : "no");
+			      policy_name(restart, c->assignment));
 	set_json_at_path(host_config, "RestartPolicy.MaximumRetryCount",
 			 json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
 	if (is_compose_container(c->assignment)) {

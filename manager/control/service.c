@@ -21,6 +21,7 @@
 #include "proto/container.h"
 #include "proto/deploy/kept_rules.h"
 #include "proto/msg.h"
+#include "proto/restart_label.h"
 #include "proto/service_state.h"
 
 #include <arpa/inet.h>
@@ -407,7 +408,10 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ow
 	}
 	old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
 	ctl_undo_cosmetic_changes(old->spec, owned_spec);
-	if (msg_equal(&old->spec->base, &owned_spec->base)) {
+	bool is_unchanged = msg_equal(&old->spec->base, &owned_spec->base) ||
+			    restart_label_is_only_change(old->spec, owned_spec);
+
+	if (is_unchanged) {
 		msg_free(&owned_spec->base);
 		*ret_change = has_recovered(tx, old) ? CTL_SERVICE_UPDATED : CTL_SERVICE_UNCHANGED;
 		if (*ret_change == CTL_SERVICE_UPDATED)
@@ -605,6 +609,22 @@ int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const Prot
 	return 0;
 }
 
+/* Scripts wait for "rollback_completed", which Docker reports even if it replaces no task. */
+static void report_as_rollback(Pb__Service *s, int64_t now_ms)
+{
+	if (s->update == NULL && !is_job(s->spec)) {
+		s->update = msg_new(&pb__update_status__descriptor);
+		s->update->state = PB__UPDATE_STATE__ROLLBACK_COMPLETED;
+		s->update->started_ms = now_ms;
+		s->update->completed_ms = now_ms;
+		msg_set_str(&s->update->message, "rollback completed");
+	} else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING) {
+		s->update->state = PB__UPDATE_STATE__ROLLBACK_RUNNING;
+		s->update->automatic = false;
+		msg_set_str(&s->update->message, "rollback in progress");
+	}
+}
+
 static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *old,
 		     Pb__IdReply *reply, struct sw_error *err)
 {
@@ -614,7 +634,8 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 
 	if (old->prev_spec == NULL)
 		return sw_fail(err, SW_EPRECOND,
-			       "service %s has no earlier version to restore; to undo a rollback, "
+			       "service %s has no earlier version to restore; to undo an automatic "
+			       "rollback, "
 			       "repeat the service update",
 			       old->spec->name);
 	sw_automsg Pb__ServiceSpec *previous = msg_clone_with_unknown_fields(&old->prev_spec->base);
@@ -625,17 +646,10 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 						  previous, err)) != 0)
 		return rc;
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id);
+	/* As in Docker, the two specs change places, even while an update is running. */
 	msg_free(&take_ptr(&s->prev_spec)->base);
 	begin_update(c, tx, s, take_ptr(&previous));
-	/* A rollback can't itself be rolled back, so drop the spec that begin_update has saved. */
-	msg_free(s->prev_spec != NULL ? &s->prev_spec->base : NULL);
-	s->prev_spec = NULL;
-	s->prev_revision_id = 0;
-	if (s->update != NULL && s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING) {
-		s->update->state = PB__UPDATE_STATE__ROLLBACK_RUNNING;
-		s->update->automatic = false;
-		msg_set_str(&s->update->message, "rollback in progress");
-	}
+	report_as_rollback(s, store_tx_now(tx));
 	review_change(tx, s, &reply->warnings, &reply->n_warnings);
 	return 0;
 }

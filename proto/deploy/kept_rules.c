@@ -10,6 +10,7 @@
 #include "proto/expand.h"
 #include "proto/format_features.h"
 #include "proto/msg.h"
+#include "proto/restart_label.h"
 #include "proto/stack_index.h"
 
 #define EFFECTS_OF_SWITCH                                                                        \
@@ -55,8 +56,9 @@ static void order_labels(Pb__ServiceSpec *spec, const Pb__ServiceSpec *deployed)
 static void restore_labels(Pb__ServiceSpec *spec, const Pb__ServiceSpec *deployed)
 {
 	/* Files that are read by other rules give none of these, or give them only in some cases. */
-	static const char *const keys[] = {ANONYMOUS_VOLUMES_LABEL, COMPATIBILITY_LABEL,
-					   CONFIG_HASH_LABEL, CONTAINER_NAME_LABEL, EXPOSE_LABEL};
+	static const char *const keys[] = {
+		ANONYMOUS_VOLUMES_LABEL, COMPATIBILITY_LABEL, CONFIG_HASH_LABEL,
+		CONTAINER_NAME_LABEL,    EXPOSE_LABEL,        RESTART_LABEL};
 	const char *wait = anonymous_policy_names[ANONYMOUS_WAIT];
 	/* "keep" is the default of mixed rules for a service that may move. Waiting loses no data. */
 	bool has_mixed_default =

@@ -7,6 +7,7 @@
 #include "proto/compose_container.h"
 #include "proto/compose_rules.h"
 #include "proto/msg.h"
+#include "proto/restart_label.h"
 #include "tests/lib/compose_fixture.h"
 
 #include <setjmp.h>
@@ -101,6 +102,22 @@ static void compose_names_and_exposed_ports_stay_out_of_the_task_spec(void **sta
 	assert_non_null(strstr(r.diagnostics, "\"x\" is ignored: expected PORT[-PORT]"));
 	assert_string_equal(name, "pg");
 	assert_true(sw_ends_with(other, "-a-2"));
+}
+
+static void unless_stopped_differs_from_always_only_in_a_label(void **state)
+{
+	sw_auto(compose_result) struct compose_result r = {0}, always = {0}, overridden = {0};
+
+	(void)state;
+	load(true, SERVICE("restart: unless-stopped"), "", &r);
+	load(true, SERVICE("restart: always"), "", &always);
+	load(true, SERVICE("restart: unless-stopped, deploy: {restart_policy: {condition: any}}"),
+	     "", &overridden);
+	const Pb__ServiceSpec *s = fixture_service(&r, "a"),
+			      *other = fixture_service(&overridden, "a");
+
+	assert_true(restart_label_is_only_change(fixture_service(&always, "a"), s));
+	assert_null(msg_kv_get(other->labels, other->n_labels, RESTART_LABEL));
 }
 
 static void what_compose_warns_of_is_warned_of(void **state)
@@ -257,6 +274,7 @@ int main(void)
 		cmocka_unit_test(only_the_option_changes_a_variable),
 		cmocka_unit_test(the_option_overrides_the_version),
 		cmocka_unit_test(compose_names_and_exposed_ports_stay_out_of_the_task_spec),
+		cmocka_unit_test(unless_stopped_differs_from_always_only_in_a_label),
 		cmocka_unit_test(what_compose_warns_of_is_warned_of),
 		cmocka_unit_test(nothing_is_refused_without_need),
 		cmocka_unit_test(a_build_gets_secrets_and_contexts),
