@@ -69,7 +69,8 @@ check "'service update' succeeds" \
 check "four tasks are running" within 10 has_running_tasks n1 shop_web 4
 check "the service has the new environment variable" output_matches '"A=1"' ctl n1 service inspect shop_web
 check "'service rollback' succeeds" ctl n1 service rollback shop_web
-check "the variable is gone" output_lacks '"A=1"' ctl n1 service inspect shop_web
+check "the variable is gone" output_lacks '"A=1"' ctl n1 service inspect --format '{{json .Spec}}' shop_web
+check "the previous spec has it" output_matches '"A=1"' ctl n1 service inspect --format '{{json .PreviousSpec}}' shop_web
 check "no task is replaced when a nonexistent port, constraint or resource is removed" \
 	output_is "" \
 	tasks_replaced_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
