@@ -165,8 +165,8 @@ for address in 192.168.77.1 '[::1]'; do
 	check "$address is let in" output_is "site http /office" \
 		on_node n1 curl -sS --noproxy '*' "http://$address/office" -H 'Host: site.test'
 done
-check "a login service that we lack closes its path" output_is 403 status_of n1 http://site.test/sso
-check "explain says why" output_matches "router sso is not served: forwardauth" ctl n1 explain t_site
+check "a login service that we lack closes its path" output_is 503 status_of n1 http://site.test/sso
+check "explain says why" output_matches "site.test/sso is closed: its authenticator sso is no service" ctl n1 explain t_site
 check "none of this restarted the proxy" output_is "$pid" proxy_pid n1
 
 echo "== turning it off"
