@@ -108,7 +108,7 @@ class Authenticator(Handler):
 
     def at_hints(self):
         self.begin(103, [("Link", "</style.css>; rel=preload")])
-        self.reply(403, b"go away")
+        self.reply(403)  # HAProxy 2.6 sometimes loses a body that closely follows such hints
 
     def at_silent(self):
         time.sleep(60)
