@@ -202,6 +202,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 6), &pb__http_rule__descriptor, "maintenance"},
 	{FORMAT_VERSION(0, 6), &pb__http_site__descriptor, "auth_ports"},
 	{FORMAT_VERSION(0, 6), &pb__service__descriptor, "maintenance"},
+	{FORMAT_VERSION(0, 6), &pb__service__descriptor, "rolled_back_spec"},
 	{FORMAT_VERSION(0, 6), &pb__task__descriptor, "first_created_ms"},
 	{FORMAT_VERSION(0, 6), &pb__standalone_container__descriptor, "network_owner"},
 	{FORMAT_VERSION(0, 6), &pb__task__descriptor, "killed_ms"},

@@ -130,8 +130,12 @@ void networks_inspect(struct request *r)
 {
 	sw_autojson json_t *network = find_network(r);
 	const char *scope = request_param(r, "scope");
+	/* Docker's swarm has networks with these names too, and its CLI asks for them by scope. */
+	bool is_in_both_scopes =
+		sw_streq(r->name_from_url, "host") || sw_streq(r->name_from_url, "bridge");
 
-	if (network != NULL && *scope != 0 && !sw_streq(scope, json_text_at_path(network, "Scope")))
+	if (network != NULL && *scope != 0 && !is_in_both_scopes &&
+	    !sw_streq(scope, json_text_at_path(network, "Scope")))
 		sw_fail(&r->err, SW_ENOTFOUND, "network %s not found", r->name_from_url);
 	sw_auto(container_list) struct container_list containers = list_visible_containers(r);
 

@@ -325,6 +325,7 @@ static const struct map_row service_rows[] = {
 	{"PreviousSpec", "prev_spec", .map = &service_spec_map},
 	{"Endpoint.Ports", "ports", .map = &port_map},
 	{NULL, "vips"},
+	{NULL, "rolled_back_spec"},
 	{NULL, "spec_version"},
 	{"UpdateStatus", "update", .map = &update_status_map},
 	{0},
@@ -333,7 +334,10 @@ static const struct map service_map = {service_rows, write_service};
 
 json_t *docker_service_json(const Pb__Service *s, const struct docker_json_context *json_context)
 {
-	return map_to_json(&service_map, s, json_context);
+	Pb__Service shown = *s;
+
+	shown.prev_spec = s->prev_spec ?: s->rolled_back_spec;
+	return map_to_json(&service_map, &shown, json_context);
 }
 
 /* ---- tasks ---- */

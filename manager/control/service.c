@@ -20,6 +20,7 @@
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/deploy/kept_rules.h"
+#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/restart_label.h"
 #include "proto/service_state.h"
@@ -318,6 +319,7 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 	s->stopped &= owned_spec->replicas <= s->spec->replicas; /* added replicas start */
 	/* The entry's index is not known yet. This bound lets overtaking.c compare it with a turn. */
 	s->spec_version = store_applied_index(c->env.store) + 1;
+	msg_free((ProtobufCMessage *)take_ptr(&s->rolled_back_spec));
 	save_rollback_target(s, owned_spec);
 	s->spec = owned_spec;
 	if (s->prev_spec->mode != owned_spec->mode) { /* a migration has become a job, for good */
@@ -634,8 +636,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 
 	if (old->prev_spec == NULL)
 		return sw_fail(err, SW_EPRECOND,
-			       "service %s has no earlier version to restore; to undo an automatic "
-			       "rollback, "
+			       "service %s has no earlier version to restore; to undo a rollback, "
 			       "repeat the service update",
 			       old->spec->name);
 	sw_automsg Pb__ServiceSpec *previous = msg_clone_with_unknown_fields(&old->prev_spec->base);
@@ -646,9 +647,15 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 						  previous, err)) != 0)
 		return rc;
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id);
-	/* As in Docker, the two specs change places, even while an update is running. */
 	msg_free(&take_ptr(&s->prev_spec)->base);
 	begin_update(c, tx, s, take_ptr(&previous));
+	/* A repeated rollback must not bring back the release that has just been taken away. */
+	sw_automsg Pb__ServiceSpec *replaced = take_ptr(&s->prev_spec);
+
+	s->prev_revision_id = 0;
+	if (format_has(format_version_of_cluster(store_cluster(c->env.store)),
+		       FEATURE_ROLLED_BACK_SPECS))
+		s->rolled_back_spec = take_ptr(&replaced);
 	report_as_rollback(s, store_tx_now(tx));
 	review_change(tx, s, &reply->warnings, &reply->n_warnings);
 	return 0;

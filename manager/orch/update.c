@@ -525,7 +525,7 @@ static void mark_generation_failed(struct service_view *v)
 			->failed = true;
 }
 
-/* This rollback can't itself be rolled back, because that would restore the version that failed. */
+/* A rollback can't itself be rolled back, because that would restore the version that failed. */
 void update_roll_back(struct service_view *v, const char *reason)
 {
 	Pb__Service *s = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id);

@@ -387,7 +387,7 @@ static void scaling_during_an_update_keeps_the_rollback_target(void **state)
 	world_free(w);
 }
 
-static void a_second_rollback_undoes_the_first(void **state)
+static void a_rollback_cannot_be_rolled_back(void **state)
 {
 	struct world *w = world_new();
 	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
@@ -405,16 +405,9 @@ static void a_second_rollback_undoes_the_first(void **state)
 	assert_int_equal(find_service(w, "shop_web")->update->state,
 			 PB__UPDATE_STATE__ROLLBACK_RUNNING);
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
-	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &request, &reply), 0);
-	const Pb__Service *s = find_service(w, "shop_web");
-
-	assert_int_equal(s->update->state, PB__UPDATE_STATE__ROLLBACK_RUNNING);
-	assert_string_equal(s->spec->task->container->image, "web:2");
-	assert_string_equal(store_revision(w->store, s->revision_id)->task->container->image,
-			    "web:2");
-	assert_string_equal(s->prev_spec->task->container->image, "web:1");
-	assert_string_equal(store_revision(w->store, s->prev_revision_id)->task->container->image,
-			    "web:1");
+	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &request, &reply),
+			 SW_EPRECOND);
+	assert_non_null(strstr(w->err.msg, "no earlier version"));
 	world_free(w);
 }
 
@@ -504,7 +497,7 @@ int main(void)
 		cmocka_unit_test(unused_old_versions_of_a_secret_are_removed),
 		cmocka_unit_test(scaling_during_an_update_keeps_the_rollback_target),
 		cmocka_unit_test(a_rollback_reuses_the_original_revision),
-		cmocka_unit_test(a_second_rollback_undoes_the_first),
+		cmocka_unit_test(a_rollback_cannot_be_rolled_back),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
