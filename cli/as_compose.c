@@ -2,7 +2,7 @@
 
 #include "base/str.h"
 #include "cli/command.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 
 #include <stdlib.h>
 

@@ -1,14 +1,19 @@
-# sw_library(NAME [DIR dir] [DEPS ...] [PACKAGES ...]): builds the static library sw_NAME from the .c files directly
-# in DIR (default: the current directory), except main.c. DEPS are other sw_ libraries, and PACKAGES are imported
-# pkg-config targets. If a library uses an undeclared dependency, its unit tests fail to link.
+# sw_library(NAME [DIR dir] [TOPICS ...] [DEPS ...] [PACKAGES ...]): builds the static library sw_NAME from the .c files directly
+# in DIR (default: the current directory), except main.c, and in its subfolders TOPICS. DEPS are other
+# sw_ libraries, and PACKAGES are imported pkg-config targets.
+# If a library uses an undeclared dependency, its unit tests fail to link.
 function(sw_library NAME)
-	cmake_parse_arguments(ARG "" "DIR" "DEPS;PACKAGES" ${ARGN})
+	cmake_parse_arguments(ARG "" "DIR" "TOPICS;DEPS;PACKAGES" ${ARGN})
 	if(NOT ARG_DIR)
 		set(ARG_DIR ${CMAKE_CURRENT_SOURCE_DIR})
 	else()
 		set(ARG_DIR ${CMAKE_CURRENT_SOURCE_DIR}/${ARG_DIR})
 	endif()
-	file(GLOB sources CONFIGURE_DEPENDS ${ARG_DIR}/*.c)
+	set(patterns ${ARG_DIR}/*.c)
+	foreach(topic ${ARG_TOPICS})
+		list(APPEND patterns ${ARG_DIR}/${topic}/*.c)
+	endforeach()
+	file(GLOB sources CONFIGURE_DEPENDS ${patterns})
 	list(FILTER sources EXCLUDE REGEX "/main\\.c$")
 	set(deps)
 	foreach(dep ${ARG_DEPS})

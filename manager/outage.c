@@ -9,10 +9,10 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "manager/store/events.h"
+#include "proto/data/volume_group.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/store.pb-c.h"
-#include "proto/volume_group.h"
 
 enum {
 	FAULT_PATIENCE_S = 2, /* a fault has lasted a while before it is known here */

@@ -26,7 +26,7 @@
 #include "manager/store/reasons.h"
 #include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
-#include "proto/backup_rules.h"
+#include "proto/backup/backup_rules.h"
 #include "proto/cluster.h"
 #include "proto/msg.h"
 

@@ -14,7 +14,7 @@
 #include "base/trouble.h"
 #include "overlay/net_ingress.h"
 #include "overlay/net_internal.h"
-#include "proto/proxy_source.h"
+#include "proto/route/proxy_source.h"
 
 #include <unistd.h>
 

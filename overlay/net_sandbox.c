@@ -15,8 +15,8 @@
 #include "overlay/net_internal.h"
 #include "proto/container.h"
 #include "proto/msg.h"
-#include "proto/node_limits.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
+#include "proto/node/node_limits.h"
 
 #include <stdio.h>
 

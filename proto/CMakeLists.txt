@@ -24,7 +24,7 @@ target_include_directories(sw_schema PUBLIC ${CMAKE_CURRENT_BINARY_DIR} ${PROJEC
 target_link_libraries(sw_schema PUBLIC PkgConfig::PROTOBUFC)
 target_compile_options(sw_schema PRIVATE -w)
 
-sw_library(proto DEPS base schema)
+sw_library(proto TOPICS backup container data image monitor network node operator route standby DEPS base schema)
 sw_library(condition DIR condition DEPS proto)
 sw_library(deploy DIR deploy DEPS proto)
 sw_library(pki DIR pki DEPS base PACKAGES PkgConfig::OPENSSL)

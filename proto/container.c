@@ -7,7 +7,7 @@
 #include "base/path.h"
 #include "base/portable.h"
 #include "base/str.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"

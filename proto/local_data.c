@@ -6,10 +6,10 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "base/units.h"
-#include "proto/anonymous_volumes.h"
+#include "proto/data/anonymous_volumes.h"
+#include "proto/data/volume_group.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 #include <fnmatch.h>

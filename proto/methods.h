@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "proto/role.h"
+#include "proto/operator/role.h"
 #include "proto/signatures.h"
 
 #include <string.h>

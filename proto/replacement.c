@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 #include "proto/service_state.h"
 
 #include <stdlib.h>

@@ -8,8 +8,8 @@
 #include "agent/call/event_history.h"
 #include "agent/call/stdio.h"
 #include "base/mem.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/format_features.h"
 
 struct attach {

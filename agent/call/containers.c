@@ -9,10 +9,10 @@
 #include "base/mem.h"
 #include "base/process.h"
 #include "base/str.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "runtime/container/attach.h"
 
 #include <signal.h>

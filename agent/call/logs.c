@@ -12,7 +12,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/trouble.h"
-#include "proto/log_selection.h"
+#include "proto/monitor/log_selection.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/log/merge.h"
 

@@ -1,7 +1,7 @@
 #include "agent/call/runs.h"
 
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 
 bool runs_describe_present(const struct tasks *tasks, uint64_t first_task_id, uint64_t except_id,
 			   Pb__Container *ret)

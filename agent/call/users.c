@@ -3,7 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/access.h"
+#include "proto/data/access.h"
 #include "proto/msg.h"
 #include "runtime/container/layers.h"
 #include "runtime/image/store.h"

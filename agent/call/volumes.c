@@ -10,9 +10,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
-#include "proto/volume_group.h"
 
 enum { MAX_REMOVALS_PER_CALL = 1000 };
 

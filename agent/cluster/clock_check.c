@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/trouble.h"
-#include "proto/clock_skew.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
+#include "proto/node/clock_skew.h"
 
 bool clock_check_against(int64_t leader_clock_ms)
 {

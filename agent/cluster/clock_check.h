@@ -1,6 +1,6 @@
 /**
  * Reports a wall clock that is far from the leader's. Each heartbeat has this node's time and verdict,
- * and the manager answers with the leader's time only if it disagrees (proto/clock_skew.h).
+ * and the manager answers with the leader's time only if it disagrees (proto/node/clock_skew.h).
  */
 #pragma once
 

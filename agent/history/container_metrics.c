@@ -4,9 +4,9 @@
 #include "base/metrics.h"
 #include "base/str.h"
 #include "base/utf8.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
-#include "proto/container_options.h"
+#include "proto/container/compose_container.h"
+#include "proto/container/container_options.h"
 #include "proto/msg.h"
 #include "runtime/container/usage.h"
 

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/error.h"
-#include "proto/history_figures.h"
+#include "proto/monitor/history_figures.h"
 
 /** Set `path`, and zero the rest. */
 struct history_db {

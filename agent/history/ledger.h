@@ -6,7 +6,7 @@
 
 #include "base/buf.h"
 #include "base/ordered_map.h"
-#include "proto/history_figures.h"
+#include "proto/monitor/history_figures.h"
 #include "proto/task_access.pb-c.h"
 
 /** All zeros is empty. */

@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/trouble.h"
-#include "proto/http_log.h"
 #include "proto/msg.h"
+#include "proto/route/http_log.h"
 
 #include <errno.h>
 #include <fcntl.h>

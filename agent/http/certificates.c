@@ -5,8 +5,8 @@
 #include "base/fs.h"
 #include "base/str.h"
 #include "base/strmap.h"
-#include "proto/http_route.h"
 #include "proto/pki/pki.h"
+#include "proto/route/http_route.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>

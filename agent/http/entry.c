@@ -13,8 +13,8 @@
 #include "base/trouble.h"
 #include "overlay/apply/entry_addresses.h"
 #include "overlay/net_ingress.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_route.h"
 
 #include <fcntl.h>
 #include <sys/epoll.h>

@@ -1,6 +1,6 @@
 #include "agent/http/log_files.h"
 
-#include "proto/http_log.h"
+#include "proto/route/http_log.h"
 
 static bool is_selected(const Pb__HttpLogRequest *r, const char *line, size_t len)
 {

@@ -4,8 +4,8 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "base/trouble.h"
-#include "proto/http_route.h"
 #include "proto/pki/pki.h"
+#include "proto/route/http_route.h"
 
 #include <dlfcn.h>
 #include <openssl/evp.h>

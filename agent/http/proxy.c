@@ -15,7 +15,7 @@
 #include "base/trouble.h"
 #include "overlay/kernel/listeners.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "proto/record.h"
 
 #include <errno.h>

@@ -3,9 +3,9 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
+#include "proto/route/http_status.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

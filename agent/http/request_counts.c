@@ -2,9 +2,9 @@
 
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "proto/history_figures.h"
-#include "proto/http_route.h"
+#include "proto/monitor/history_figures.h"
 #include "proto/msg.h"
+#include "proto/route/http_route.h"
 
 #include <stdio.h>
 #include <string.h>

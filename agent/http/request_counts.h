@@ -4,7 +4,7 @@
 #include "base/buf.h"
 #include "base/strmap.h"
 #include "proto/history.pb-c.h"
-#include "proto/http_log.h"
+#include "proto/route/http_log.h"
 
 /** All zeros is empty. */
 struct request_counts {

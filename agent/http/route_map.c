@@ -6,11 +6,11 @@
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "overlay/model/sticky.h"
-#include "proto/http_auth.h"
-#include "proto/http_cookie.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
+#include "proto/route/http_auth.h"
+#include "proto/route/http_cookie.h"
+#include "proto/route/http_route.h"
 
 #include <stdio.h>
 

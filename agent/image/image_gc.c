@@ -30,7 +30,7 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "base/trouble.h"
-#include "proto/image_owner.h"
+#include "proto/image/image_owner.h"
 #include "proto/methods.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/builder/caches.h"

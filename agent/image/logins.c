@@ -5,9 +5,9 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "base/trouble.h"
+#include "proto/image/registry_login.h"
 #include "proto/logins.pb-c.h"
 #include "proto/msg.h"
-#include "proto/registry_login.h"
 #include "proto/rpc/blocking.h"
 
 enum { REVIEW_INTERVAL_MS = 2000, NOTICES_MAX = 64, ANSWER_MAX_BYTES = 120 };

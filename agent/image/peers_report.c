@@ -8,8 +8,8 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 

@@ -3,8 +3,8 @@
 
 #include "agent/keep/keep.h"
 #include "agent/volume/restic.h"
+#include "proto/backup/kept_parts.h"
 #include "proto/kept.pb-c.h"
-#include "proto/kept_parts.h"
 
 /** One call's dealings with a repository. */
 struct keep_call {

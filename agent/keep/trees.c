@@ -4,8 +4,8 @@
 #include "agent/project/blobs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 
 #include <endian.h>
 

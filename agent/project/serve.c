@@ -5,9 +5,9 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/data/project_mount.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 #include "runtime/project/facts.h"
 #include "runtime/project/scan.h"
 

@@ -6,9 +6,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "proto/data/project_mount.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 
 enum { INTERVAL_MS = 60 * 1000, ROSTER_DELAY_MS = 5000 };
 /* A tree is sent before the deploy that refers to it, so it gets this long to come into use. */

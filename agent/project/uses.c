@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 
 enum { FETCH_PATIENCE_MS = 60000 };
 /* Watching pauses for this many times the processor time that it took, within these bounds. */

@@ -9,7 +9,7 @@
 #include "base/str.h"
 #include "overlay/dns/resolv_conf.h"
 #include "proto/container.h"
-#include "proto/device_request.h"
+#include "proto/container/device_request.h"
 #include "proto/msg.h"
 
 #include <ctype.h>

@@ -6,8 +6,8 @@
 #include "base/log.h"
 #include "base/path.h"
 #include "base/str.h"
-#include "proto/anonymous_volumes.h"
 #include "proto/container.h"
+#include "proto/data/anonymous_volumes.h"
 #include "proto/msg.h"
 
 /* A task waits for another for that task's grace period, if it sets one, and this much longer. */

@@ -2,7 +2,7 @@
 #include "agent/task/task.h"
 #include "base/id.h"
 #include "base/str.h"
-#include "proto/device_request.h"
+#include "proto/container/device_request.h"
 
 char **task_cdi_devices(const struct task *t)
 {

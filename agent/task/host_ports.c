@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "proto/format_features.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <string.h>
 

@@ -4,8 +4,8 @@
 #include "base/buf.h"
 #include "base/str.h"
 #include "proto/container.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 
 enum { NOTICE_MAX_BYTES = 4096 };
 

@@ -5,7 +5,7 @@
 #include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "proto/task_state.h"
 
 #include <strings.h>

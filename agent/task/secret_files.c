@@ -3,8 +3,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/container/secret_env.h"
 #include "proto/expand.h"
-#include "proto/secret_env.h"
 
 #include <string.h>
 

@@ -39,10 +39,10 @@
 #include "base/trouble.h"
 #include "proto/condition/legacy.h"
 #include "proto/container.h"
+#include "proto/data/project_mount.h"
 #include "proto/grant.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 #include "proto/task_state.h"
 #include "runtime/container/connections.h"
 

@@ -11,8 +11,8 @@
 #include "agent/task/start_limiter.h"
 #include "agent/task/stop_delay.h"
 #include "agent/task/tasks.h"
+#include "proto/container/grace_period.h"
 #include "proto/expand.h"
-#include "proto/grace_period.h"
 #include "proto/local.pb-c.h"
 
 /* step.c has the table of the steps that can follow each of these. */

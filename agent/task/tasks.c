@@ -20,8 +20,8 @@
 #include "base/str.h"
 #include "base/trouble.h"
 #include "proto/format_version.h"
+#include "proto/image/registry_login.h"
 #include "proto/msg.h"
-#include "proto/registry_login.h"
 #include "proto/task_state.h"
 
 /* A timer callback restarts or stops at most this many tasks, since each can take milliseconds. */

@@ -10,11 +10,11 @@
 #include "base/clock.h"
 #include "base/outside.h"
 #include "base/str.h"
-#include "proto/backup_command.h"
-#include "proto/backup_retention.h"
-#include "proto/backup_rules.h"
-#include "proto/backup_snapshot.h"
-#include "proto/backup_tags.h"
+#include "proto/backup/backup_command.h"
+#include "proto/backup/backup_retention.h"
+#include "proto/backup/backup_rules.h"
+#include "proto/backup/backup_snapshot.h"
+#include "proto/backup/backup_tags.h"
 
 #include <sys/param.h>
 #include <unistd.h>

@@ -3,8 +3,8 @@
 #include "agent/volume/joint_commit.h"
 #include "base/assert.h"
 #include "base/rand.h"
-#include "proto/backup_command.h"
-#include "proto/project_standby.h"
+#include "proto/backup/backup_command.h"
+#include "proto/standby/project_standby.h"
 
 _Static_assert(RUN_SEATED + RUN_ATTEMPTS_MAX * N_STEPS < STAGE_LAST, "each stage needs a bit");
 

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
-#include "proto/backup_command.h"
+#include "proto/backup/backup_command.h"
 #include "runtime/container/process.h"
 
 #include <sys/param.h>

@@ -10,9 +10,9 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/data/project_mount.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 #include "proto/record.h"
 
 #include <ctype.h>

@@ -10,7 +10,7 @@
 #include "base/rand.h"
 #include "base/str.h"
 #include "overlay/kernel/wireguard.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 #include "runtime/container/driver.h"
 
 #include <arpa/inet.h>

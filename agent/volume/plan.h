@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 /** A mirror, or the data that a restore has brought. */
 struct side_copy {

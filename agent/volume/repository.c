@@ -8,8 +8,8 @@
 #include "base/log.h"
 #include "base/outside.h"
 #include "base/str.h"
-#include "proto/backup_rules.h"
-#include "proto/backup_tags.h"
+#include "proto/backup/backup_rules.h"
+#include "proto/backup/backup_tags.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

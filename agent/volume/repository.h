@@ -1,12 +1,12 @@
 /**
  * What several jobs ask of a target's repository, from a worker's thread. A snapshot holds the mirrors
- * of one group or of a project, and describes itself by tags (proto/backup_tags.h).
+ * of one group or of a project, and describes itself by tags (proto/backup/backup_tags.h).
  */
 #pragma once
 
 #include "agent/volume/restic.h"
 #include "base/json.h"
-#include "proto/backup_history.h"
+#include "proto/backup/backup_history.h"
 
 struct duties;
 struct sw_retry;

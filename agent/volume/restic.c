@@ -9,7 +9,7 @@
 #include "base/process.h"
 #include "base/run.h"
 #include "base/str.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 #include "runtime/container/usage.h"
 
 #include <errno.h>

@@ -16,7 +16,7 @@
 #include "base/id.h"
 #include "base/rand.h"
 #include "base/str.h"
-#include "proto/project_standby.h"
+#include "proto/standby/project_standby.h"
 
 #include <errno.h>
 #include <fcntl.h>

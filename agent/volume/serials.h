@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 /** Whether the node's mirror, which is at `positions`, has an update that `stamp` does not know. */
 bool serials_is_ahead(const Pb__CopyState *stamp, uint64_t node_id,

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/str.h"
 #include "proto/condition/legacy.h"
-#include "proto/project_standby.h"
+#include "proto/standby/project_standby.h"
 
 enum { SEATED = 1, COPIED, CAUGHT_UP, FROZEN };
 enum { GATHER_MAX_MS = 20000, FROZEN_WAIT_MS = 10 * 60 * 1000 /* the longest x-max-pause */ };

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
-#include "proto/sync_state.h"
+#include "proto/standby/sync_state.h"
 
 #include <sys/param.h>
 

@@ -10,8 +10,8 @@
 #include "base/outside.h"
 #include "base/rand.h"
 #include "base/str.h"
-#include "proto/backup_retention.h"
-#include "proto/backup_snapshot.h"
+#include "proto/backup/backup_retention.h"
+#include "proto/backup/backup_snapshot.h"
 
 enum { CALLS_MAX = 4, LISTED_MAX = 5000, LISTED_MAX_BYTES = 3 << 20, SECOND_OPINION_MS = 5000 };
 enum { TURN_POLL_MS = 250 };

@@ -7,7 +7,7 @@
 #include "proto/expand.h"
 #include "proto/image_name.h"
 #include "proto/msg_diff.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <ctype.h>
 

@@ -5,12 +5,12 @@
 #include "base/path.h"
 #include "cli/deploy/request.h"
 #include "cli/output/human.h"
+#include "proto/data/project_mount.h"
+#include "proto/data/volume_group.h"
 #include "proto/deploy/fit.h"
 #include "proto/grant.h"
 #include "proto/local_data.h"
-#include "proto/node_fault.h"
-#include "proto/project_mount.h"
-#include "proto/volume_group.h"
+#include "proto/node/node_fault.h"
 
 #include <stdarg.h>
 

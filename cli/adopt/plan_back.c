@@ -1,8 +1,8 @@
 /* Finds the reasons why a project can't return to Docker, before anything is stopped. */
 #include "cli/adopt/internal.h"
 
-#include "proto/ports.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
+#include "proto/network/ports.h"
 
 /* What this cluster has of the projects now. */
 struct present {

@@ -9,8 +9,8 @@
 #include "cli/deploy/request.h"
 #include "cli/project/project.h"
 #include "cli/service/project_files.h"
-#include "proto/anonymous_volumes.h"
-#include "proto/pin.h"
+#include "proto/data/anonymous_volumes.h"
+#include "proto/node/pin.h"
 
 enum { CONTAINERS_MAX = 1000, DIFFERENCES_MAX_BYTES = 240 };
 

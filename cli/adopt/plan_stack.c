@@ -4,7 +4,7 @@
 #include "cli/adopt/compare.h"
 #include "cli/adopt/stack_file.h"
 #include "cli/compose/compose.h"
-#include "proto/pin.h"
+#include "proto/node/pin.h"
 
 /* Where a service of Docker's runs. */
 struct whereabouts {

@@ -7,8 +7,8 @@
 #include "cli/backup/restore_report.h"
 #include "cli/output/progress_line.h"
 #include "cli/output/way_back.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum { SWAP_WAIT_MS = 5 * 60 * 1000 };
 

@@ -8,9 +8,9 @@
 #include "cli/backup/project_calls.h"
 #include "cli/backup/restore_report.h"
 #include "cli/output/question.h"
-#include "proto/backup_snapshot.h"
+#include "proto/backup/backup_snapshot.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 /* For this long after data has started empty, either of its histories may be the one that is meant. */
 #define DOUBT_AFTER_EMPTY_MS (7 * 24 * 3600 * 1000LL)

@@ -3,7 +3,7 @@
 
 #include "cli/client/client.h"
 #include "cli/client/reporter.h"
-#include "proto/restore_table.h"
+#include "proto/backup/restore_table.h"
 
 struct project_wish {
 	const char *stack;

@@ -6,7 +6,7 @@
 #include "cli/backup/project_calls.h"
 #include "cli/output/table.h"
 #include "cli/output/terminal.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 /* ---- the table ---- */
 

@@ -1,8 +1,8 @@
-/** Shows the table of a restore (proto/restore_table.h), and says what in it deserves a second look. */
+/** Shows the table of a restore (proto/backup/restore_table.h), and says what in it deserves a second look. */
 #pragma once
 
 #include "cli/client/reporter.h"
-#include "proto/restore_table.h"
+#include "proto/backup/restore_table.h"
 
 /** Prints the rows of all the tables as one. */
 void restore_report_print(const struct reporter *out, struct restore_table *const *tables,

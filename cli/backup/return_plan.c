@@ -3,12 +3,12 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/backup/restore_report.h"
-#include "proto/backup_rules.h"
-#include "proto/backup_snapshot.h"
-#include "proto/cluster_pause.h"
+#include "proto/backup/backup_rules.h"
+#include "proto/backup/backup_snapshot.h"
+#include "proto/backup/cluster_pause.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/service_state.h"
-#include "proto/volume_group.h"
 
 enum { SLOTS_MAX = 100, DIGEST_MAX_BYTES = 64 };
 

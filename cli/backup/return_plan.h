@@ -5,7 +5,7 @@
 #pragma once
 
 #include "cli/client/client.h"
-#include "proto/restore_table.h"
+#include "proto/backup/restore_table.h"
 
 /** What the restored cluster has, and the last snapshot of each volume and origin in the target. */
 struct return_facts {

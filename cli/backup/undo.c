@@ -9,7 +9,7 @@
 #include "cli/backup/project_calls.h"
 #include "cli/backup/undo_release.h"
 #include "cli/backup/undo_report.h"
-#include "proto/backup_snapshot.h"
+#include "proto/backup/backup_snapshot.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>

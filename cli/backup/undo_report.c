@@ -11,8 +11,8 @@
 #include "cli/output/table.h"
 #include "cli/output/terminal.h"
 #include "cli/output/two_sets.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <inttypes.h>
 

@@ -7,9 +7,9 @@
 #include "base/str.h"
 #include "base/text.h"
 #include "cli/image/build.h"
+#include "proto/image/registry_login.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
-#include "proto/registry_login.h"
 #include "runtime/builder/front/dockerfile.h"
 #include "runtime/builder/front/url.h"
 

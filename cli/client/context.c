@@ -14,7 +14,7 @@
 #include "base/str.h"
 #include "cli/tunnel/destination.h"
 #include "cli/tunnel/saved.h"
-#include "proto/operator.h"
+#include "proto/operator/operator.h"
 #include "proto/pki/pki.h"
 
 #include <ctype.h>

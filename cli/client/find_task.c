@@ -9,8 +9,8 @@
 #include "base/str.h"
 #include "cli/client/host.h"
 #include "cli/client/lookup.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 

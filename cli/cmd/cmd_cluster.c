@@ -19,11 +19,11 @@
 #include "cli/output/guard.h"
 #include "cli/output/output.h"
 #include "cli/ssh/remote.h"
+#include "proto/data/volume_group.h"
 #include "proto/local.pb-c.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 #include <string.h>

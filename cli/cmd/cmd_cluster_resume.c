@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "cli/cmd/waits.h"
 #include "cli/deploy/wait_affected.h"
-#include "proto/cluster_pause.h"
+#include "proto/backup/cluster_pause.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 

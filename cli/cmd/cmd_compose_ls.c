@@ -11,7 +11,7 @@
 #include "cli/cmd/steps.h"
 #include "cli/map/map.h"
 #include "cli/output/human.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"

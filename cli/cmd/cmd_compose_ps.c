@@ -11,12 +11,12 @@
 #include "cli/compose/spec.h"
 #include "cli/output/human.h"
 #include "cli/output/output.h"
-#include "proto/compose_container.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 enum { SHORT_ID_LEN = 12, SHORT_COMMAND_BYTES = 19, TEXT_BYTES_MAX = 64 << 20 };
 

@@ -18,7 +18,7 @@
 #include "cli/deploy/wait.h"
 #include "cli/service/compose_run_flags.h"
 #include "cli/service/service_flags.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 #include "proto/deploy/plan.h"
 #include "proto/format_features.h"
 #include "proto/msg.h"

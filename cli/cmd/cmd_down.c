@@ -12,10 +12,10 @@
 #include "cli/image/project_images.h"
 #include "cli/project/project.h"
 #include "proto/container.h"
+#include "proto/data/project_mount.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 #include <unistd.h>

@@ -6,9 +6,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/wait_http.h"
-#include "proto/http_maintenance.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
+#include "proto/route/http_maintenance.h"
+#include "proto/route/http_status.h"
 
 #include <stdio.h>
 

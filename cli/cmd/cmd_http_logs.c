@@ -8,9 +8,9 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "cli/cmd/logs.h"
-#include "proto/http_log.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_log.h"
+#include "proto/route/http_route.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,8 +5,8 @@
 #include "base/str.h"
 #include "cli/deploy/wait_maintenance.h"
 #include "proto/format_features.h"
-#include "proto/http_maintenance.h"
 #include "proto/msg.h"
+#include "proto/route/http_maintenance.h"
 
 enum { DEFAULT_TIMEOUT_MS = 30 * 1000 };
 

@@ -7,10 +7,10 @@
 #include "cli/image/registry_auth.h"
 #include "cli/image/registry_share.h"
 #include "cli/output/terminal.h"
+#include "proto/image/registry_login.h"
 #include "proto/image_name.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"
-#include "proto/registry_login.h"
 
 #include <stdio.h>
 #include <string.h>

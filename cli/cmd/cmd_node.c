@@ -15,11 +15,11 @@
 #include "cli/deploy/wait_affected.h"
 #include "cli/output/human.h"
 #include "cli/ssh/remote.h"
+#include "proto/data/volume_group.h"
 #include "proto/local.pb-c.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 

@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/output/human.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <unistd.h>
 

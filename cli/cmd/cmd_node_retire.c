@@ -10,10 +10,10 @@
 #include "cli/cmd/waits.h"
 #include "cli/deploy/wait.h"
 #include "cli/ssh/remote.h"
+#include "proto/data/volume_group.h"
 #include "proto/local.pb-c.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 

@@ -18,7 +18,7 @@
 #include "cli/output/human.h"
 #include "cli/output/table.h"
 #include "proto/msg.h"
-#include "proto/operator.h"
+#include "proto/operator/operator.h"
 
 #include <ctype.h>
 #include <stdio.h>

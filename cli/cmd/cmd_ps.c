@@ -8,8 +8,8 @@
 #include "cli/map/map.h"
 #include "cli/output/human.h"
 #include "cli/output/output.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
 

@@ -12,11 +12,11 @@
 #include "cli/deploy/wait_http.h"
 #include "cli/output/describe.h"
 #include "proto/cluster.h"
-#include "proto/entry.h"
 #include "proto/format_features.h"
 #include "proto/format_version.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/entry.h"
+#include "proto/route/http_route.h"
 
 #include <stdio.h>
 #include <string.h>

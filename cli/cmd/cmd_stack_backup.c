@@ -7,10 +7,10 @@
 #include "cli/cmd/volume_data.h"
 #include "cli/deploy/wait_backup.h"
 #include "cli/output/progress_line.h"
-#include "proto/backup_series.h"
-#include "proto/backup_snapshot.h"
+#include "proto/backup/backup_series.h"
+#include "proto/backup/backup_snapshot.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum { PRUNE_WAIT_MS = 24 * 3600 * 1000, PRUNE_TICK_MS = 1000 };
 

@@ -10,9 +10,9 @@
 #include "cli/output/terminal.h"
 #include "cli/output/two_sets.h"
 #include "cli/project/project.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <inttypes.h>
 #include <unistd.h>

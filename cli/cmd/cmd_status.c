@@ -11,8 +11,8 @@
 #include "cli/output/output.h"
 #include "cli/output/text.h"
 #include "cli/output/two_sets.h"
+#include "proto/monitor/problem.h"
 #include "proto/msg.h"
-#include "proto/problem.h"
 
 #include <stdio.h>
 #include <unistd.h>

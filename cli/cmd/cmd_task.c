@@ -12,8 +12,8 @@
 #include "cli/client/lookup.h"
 #include "cli/output/human.h"
 #include "proto/condition/task.h"
-#include "proto/container_options.h"
-#include "proto/device_request.h"
+#include "proto/container/container_options.h"
+#include "proto/container/device_request.h"
 #include "proto/image_name.h"
 
 #include <ctype.h>

@@ -9,7 +9,7 @@
 #include "cli/output/chart.h"
 #include "cli/output/human.h"
 #include "cli/output/terminal.h"
-#include "proto/history_figures.h"
+#include "proto/monitor/history_figures.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>

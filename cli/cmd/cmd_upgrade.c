@@ -15,7 +15,7 @@
 #include "proto/condition/task.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 #include <inttypes.h>
 

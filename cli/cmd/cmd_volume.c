@@ -15,9 +15,9 @@
 #include "cli/cmd/volume_data.h"
 #include "cli/cmd/waits.h"
 #include "cli/deploy/wait_affected.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/sync_state.h"
-#include "proto/volume_group.h"
+#include "proto/standby/sync_state.h"
 #include "proto/volume_name.h"
 
 #include <stdio.h>

@@ -13,11 +13,11 @@
 #include "cli/names/offer.h"
 #include "cli/output/human.h"
 #include "cli/output/question.h"
-#include "proto/backup_rules.h"
-#include "proto/backup_snapshot.h"
+#include "proto/backup/backup_rules.h"
+#include "proto/backup/backup_snapshot.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_features.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 #include <stdio.h>

@@ -5,8 +5,8 @@
 #include "cli/deploy/carry_check.h"
 #include "cli/deploy/wait.h"
 #include "cli/output/way_back.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 

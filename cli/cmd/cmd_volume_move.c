@@ -10,9 +10,9 @@
 #include "cli/deploy/wait_affected.h"
 #include "cli/output/progress_line.h"
 #include "cli/output/way_back.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/sync_state.h"
-#include "proto/volume_group.h"
+#include "proto/standby/sync_state.h"
 
 #include <stdio.h>
 

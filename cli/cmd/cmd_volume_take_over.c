@@ -7,9 +7,9 @@
 #include "cli/deploy/wait.h"
 #include "cli/output/human.h"
 #include "cli/project/project.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 

@@ -6,9 +6,9 @@
 #include "cli/output/human.h"
 #include "cli/project/project.h"
 #include "cli/service/project_files.h"
-#include "proto/compose_container.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 

@@ -12,7 +12,7 @@
 #include "cli/backup/return_plan.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_routes.h"
-#include "proto/cluster_pause.h"
+#include "proto/backup/cluster_pause.h"
 #include "proto/msg.h"
 
 struct returning_project {

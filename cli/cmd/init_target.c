@@ -13,10 +13,10 @@
 #include "cli/backup/restore.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/human.h"
+#include "proto/backup/cluster_pause.h"
 #include "proto/cluster.h"
-#include "proto/cluster_pause.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <unistd.h>
 

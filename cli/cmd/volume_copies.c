@@ -4,9 +4,9 @@
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/human.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 

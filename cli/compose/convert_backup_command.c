@@ -2,7 +2,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
-#include "proto/backup_command.h"
+#include "proto/backup/backup_command.h"
 #include "proto/msg.h"
 
 /* `words` is in the form of a health check's test. */

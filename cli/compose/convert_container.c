@@ -4,7 +4,7 @@
 #include "cli/compose/convert.h"
 #include "cli/compose/convert_options.h"
 #include "cli/compose/spec.h"
-#include "proto/device_request.h"
+#include "proto/container/device_request.h"
 #include "proto/msg.h"
 
 #include <stddef.h>

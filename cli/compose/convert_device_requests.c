@@ -2,7 +2,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert_options.h"
-#include "proto/device_request.h"
+#include "proto/container/device_request.h"
 
 /* `gpus: all` is short for `gpus: [{count: all}]`. */
 struct yaml_node *normalize_gpus(struct schema_checker *c, struct yaml_node *n,

@@ -5,9 +5,9 @@
 #include "cli/compose/spec.h"
 #include "proto/compose_rules.h"
 #include "proto/container.h"
+#include "proto/container/secret_env.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
-#include "proto/secret_env.h"
 #include "proto/service_state.h"
 
 static Pb__Hook *convert_hook(const struct yaml_node *entry)

@@ -2,10 +2,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
-#include "proto/http_auth.h"
-#include "proto/http_cookie.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_auth.h"
+#include "proto/route/http_cookie.h"
+#include "proto/route/http_route.h"
 
 static void convert_certificate(struct converter *c, Pb__HttpRoute *route,
 				const struct yaml_node *entry, const struct compose_path *path)

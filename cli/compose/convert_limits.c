@@ -3,7 +3,7 @@
 #include "base/str.h"
 #include "base/units.h"
 #include "cli/compose/convert_options.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
 #include "proto/msg.h"
 
 /* Replaces a duration such as "50ms" with its number of microseconds. */

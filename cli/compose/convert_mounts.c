@@ -8,8 +8,8 @@
 #include "cli/compose/convert_options.h"
 #include "cli/compose/spec.h"
 #include "proto/container.h"
-#include "proto/container_options.h"
-#include "proto/data_mark.h"
+#include "proto/container/container_options.h"
+#include "proto/data/data_mark.h"
 #include "proto/msg.h"
 
 /* These names are in the same order as the values of Pb__MountType. */

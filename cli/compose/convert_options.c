@@ -3,9 +3,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/spec.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
+#include "proto/container/seccomp_profile.h"
 #include "proto/msg.h"
-#include "proto/seccomp_profile.h"
 
 enum { SECCOMP_FILE_MAX_BYTES = 1 << 20 };
 

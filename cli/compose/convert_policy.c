@@ -3,8 +3,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum { DEFAULT_STANDBY_EVERY_MS = 60000, KEEP_MAX = 100000 };
 

@@ -1,10 +1,10 @@
-/* Converts `x-secret-env`, which gives a service secrets as variables (proto/secret_env.h). */
+/* Converts `x-secret-env`, which gives a service secrets as variables (proto/container/secret_env.h). */
 #include "base/dotenv.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
+#include "proto/container/secret_env.h"
 #include "proto/msg.h"
-#include "proto/secret_env.h"
 
 const char *secret_env_item_source(const struct yaml_node *item)
 {

@@ -7,13 +7,13 @@
 #include "base/str.h"
 #include "cli/compose/convert.h"
 #include "cli/compose/spec.h"
-#include "proto/anonymous_volumes.h"
-#include "proto/compose_container.h"
 #include "proto/compose_rules.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
+#include "proto/container/restart_label.h"
+#include "proto/data/anonymous_volumes.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
-#include "proto/restart_label.h"
 
 static void convert_image(struct converter *c, Pb__ServiceSpec *out,
 			  const struct yaml_node *service, const struct compose_path *path)

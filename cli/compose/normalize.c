@@ -9,9 +9,9 @@
 #include "cli/compose/check.h"
 #include "cli/compose/port_ranges.h"
 #include "cli/compose/spec.h"
-#include "proto/device_request.h"
+#include "proto/container/device_request.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <stdio.h>
 

@@ -4,7 +4,7 @@
 #include "cli/compose/spec.h"
 #include "cli/compose/spec_fields.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <arpa/inet.h>
 #include <strings.h>

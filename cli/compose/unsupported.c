@@ -10,7 +10,7 @@
 #include "cli/compose/convert_options.h"
 #include "cli/compose/spec.h"
 #include "proto/container.h"
-#include "proto/log_driver.h"
+#include "proto/monitor/log_driver.h"
 
 #include <stdio.h>
 

@@ -11,11 +11,11 @@
 #include "cli/dashboard/specs.h"
 #include "cli/dashboard/undo_call.h"
 #include "cli/dashboard/websocket.h"
+#include "proto/data/volume_group.h"
 #include "proto/deploy/legacy.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
 #include "proto/msg_json.h"
-#include "proto/volume_group.h"
 
 #include <openssl/crypto.h>
 #include <stdio.h>

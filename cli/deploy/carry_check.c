@@ -7,9 +7,9 @@
 #include "cli/output/human.h"
 #include "cli/output/question.h"
 #include "cli/project/project.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 /* What one node says about all the names of a plan. */
 struct survey {

@@ -7,8 +7,8 @@
 #include "base/str.h"
 #include "cli/deploy/docker_ports.h"
 #include "proto/adopt_record.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 
 #include <unistd.h>

@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 static bool is_published(const Pb__ServiceSpec *spec, const Pb__PortConfig *port)
 {

@@ -4,11 +4,11 @@
 #include "base/str.h"
 #include "cli/client/volume_usage.h"
 #include "cli/image/registry_auth.h"
-#include "proto/access.h"
+#include "proto/data/access.h"
+#include "proto/data/project_mount.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/project.pb-c.h"
-#include "proto/project_mount.h"
 
 enum { CALLS_AT_ONCE = 16, IMAGES_PER_CALL = 200, GROUPS_MAX = 256 };
 

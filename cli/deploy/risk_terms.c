@@ -4,9 +4,9 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/project/project.h"
+#include "proto/data/project_mount.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
-#include "proto/volume_group.h"
 
 /* ---- pairs ---- */
 

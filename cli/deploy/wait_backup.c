@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/group_poll.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum { TURN_WAIT_MS = 60 * 60 * 1000 };
 

@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 #include <stdio.h>
 

@@ -6,9 +6,9 @@
 #include "cli/deploy/wait_routes.h"
 #include "cli/output/addresses.h"
 #include "proto/condition/legacy.h"
-#include "proto/http_maintenance.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
+#include "proto/route/http_maintenance.h"
+#include "proto/route/http_status.h"
 #include "proto/task_state.h"
 
 #include <stdio.h>

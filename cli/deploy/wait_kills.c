@@ -4,7 +4,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/grace_period.h"
+#include "proto/container/grace_period.h"
 
 enum { READ_TIMEOUT_MS = 10000, SERVICES_MAX = 10 };
 

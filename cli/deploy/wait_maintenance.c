@@ -5,9 +5,9 @@
 #include "base/str.h"
 #include "cli/deploy/wait_http.h"
 #include "proto/condition/legacy.h"
-#include "proto/http_maintenance.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
+#include "proto/route/http_maintenance.h"
+#include "proto/route/http_status.h"
 
 /* All of a service's addresses that lead to it have the same page. Returns NULL if none does. */
 static const Pb__HttpAddress *find_forwarding(const Pb__HttpListReply *list)

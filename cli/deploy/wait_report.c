@@ -6,10 +6,10 @@
 #include "base/str.h"
 #include "cli/deploy/task_error.h"
 #include "cli/output/way_back.h"
-#include "proto/compose_container.h"
 #include "proto/condition/findings.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>

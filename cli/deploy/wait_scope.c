@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/condition/legacy.h"
-#include "proto/grace_period.h"
+#include "proto/container/grace_period.h"
 
 struct known_service {
 	char *name;

@@ -6,8 +6,8 @@
 #include "base/log.h"
 #include "cli/docker/find.h"
 #include "cli/map/written.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 
 static const Pb__Container *find_changeable_container(struct request *r, const char *ref)
 {

@@ -10,8 +10,8 @@
 #include "base/id.h"
 #include "cli/docker/find.h"
 #include "cli/docker/view.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/image_name.h"
 
 /* ---- lookups ---- */

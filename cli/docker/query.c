@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/map/map.h"
-#include "proto/registry_login.h"
+#include "proto/image/registry_login.h"
 
 #include <regex.h>
 #include <strings.h>

@@ -5,8 +5,8 @@
  * handler runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "cli/docker/find.h"
+#include "proto/image/registry_login.h"
 #include "proto/image_name.h"
-#include "proto/registry_login.h"
 
 static void check_login(struct request *r, char *host, char *auth)
 {

@@ -2,9 +2,9 @@
 
 #include "base/id.h"
 #include "cli/docker/find.h"
-#include "proto/compose_container.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 
 enum { IMAGE_TIMEOUT_MS = 2000, KEPT_IMAGES_MAX = 1024, KEPT_IMAGE_MAX_BYTES = 16 << 10 };
 

@@ -11,9 +11,9 @@
 #include "cli/deploy/action.h"
 #include "cli/docker/find.h"
 #include "cli/output/output.h"
-#include "proto/compose_container.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/format_features.h"
 #include "proto/volume_name.h"
 

@@ -11,9 +11,9 @@
 #include "cli/docker/find.h"
 #include "cli/docker/platforms.h"
 #include "cli/output/output.h"
+#include "proto/container/secret_env.h"
 #include "proto/enum_names.h"
 #include "proto/format_features.h"
-#include "proto/secret_env.h"
 #include "proto/task_state.h"
 
 bool service_is_visible(const Pb__Service *s)

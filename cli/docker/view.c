@@ -3,8 +3,8 @@
 #include "base/ordered_map.h"
 #include "cli/client/cli.h"
 #include "cli/docker/find.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 
 #include <sys/stat.h>
 

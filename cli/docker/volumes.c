@@ -10,7 +10,7 @@
 #include "base/strmap.h"
 #include "cli/client/cli.h"
 #include "cli/docker/find.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 #include "proto/volume_name.h"
 
 /* As in Docker, this marks a volume that was created without a name. */

@@ -10,8 +10,8 @@
 #include "cli/image/build_order.h"
 #include "cli/image/resolve.h"
 #include "proto/format_features.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 #include "proto/msg.h"
 
 void forecast_fini(struct forecast *f)

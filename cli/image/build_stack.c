@@ -10,10 +10,10 @@
 #include "cli/image/build_services.h"
 #include "cli/image/resolve.h"
 #include "proto/format_features.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 #include <stdio.h>
 

@@ -5,7 +5,7 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "cli/client/warning.h"
-#include "proto/credential_helper.h"
+#include "proto/image/credential_helper.h"
 
 #include <jansson.h>
 #include <string.h>

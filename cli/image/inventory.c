@@ -2,8 +2,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 
 int inventory_fetch(struct client *c, struct inventory *ret, struct sw_error *err)
 {

@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/image/inventory.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"
 

@@ -13,8 +13,8 @@
 #include "base/str.h"
 #include "cli/client/warning.h"
 #include "cli/image/credential_helper.h"
+#include "proto/image/registry_login.h"
 #include "proto/image_name.h"
-#include "proto/registry_login.h"
 
 #include <jansson.h>
 #include <stdatomic.h>

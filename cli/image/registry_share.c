@@ -4,9 +4,9 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "cli/image/registry_auth.h"
+#include "proto/image/registry_login.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
-#include "proto/registry_login.h"
 
 #include <string.h>
 

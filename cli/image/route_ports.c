@@ -3,9 +3,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/image/registry_auth.h"
-#include "proto/compose_container.h"
-#include "proto/http_route.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
+#include "proto/route/http_route.h"
 
 enum { LIST_MAX = 200 };
 

@@ -7,7 +7,7 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/map/container_parts.h"
-#include "proto/protected_paths.h"
+#include "proto/container/protected_paths.h"
 
 enum { DEFAULT_SHM_BYTES = 64 << 20, FIELDS_PER_ROW_MAX = 12 };
 

@@ -3,7 +3,7 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/map/container_parts.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 #include "proto/enum_names.h"
 
 static const Pb__Mount *find_mount(Pb__Mount *const *mounts, size_t n, const char *target)

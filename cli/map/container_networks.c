@@ -6,8 +6,8 @@
 #include "cli/map/container_parts.h"
 #include "cli/map/written.h"
 #include "cli/output/output.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/enum_names.h"
 #include "proto/task_state.h"
 

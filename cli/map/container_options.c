@@ -4,10 +4,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert_options.h"
-#include "proto/container_options.h"
-#include "proto/device_request.h"
+#include "proto/container/container_options.h"
+#include "proto/container/device_request.h"
+#include "proto/container/seccomp_profile.h"
 #include "proto/msg.h"
-#include "proto/seccomp_profile.h"
 
 /* Docker's name for the default runtime. Here it stands for whichever the node has. */
 #define DEFAULT_RUNTIME "runc"

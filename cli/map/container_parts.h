@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cli/map/map.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 
 /** Whether Docker's swarm mode would have made the container, and not Compose or `docker run`. */
 static inline bool is_swarm_mode_task(const Pb__Container *c)

@@ -1,5 +1,5 @@
 /**
- * Converts a container's secrets as variables (proto/secret_env.h), for which Docker's JSON has no place.
+ * Converts a container's secrets as variables (proto/container/secret_env.h), for which Docker's JSON has no place.
  * In "Secrets", a client would take them for files, and send them back as such. So they are listed in a
  * member of their own, "SecretEnv", and an update that lacks this member leaves them as they are.
  */

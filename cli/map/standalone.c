@@ -13,7 +13,7 @@
 #include "cli/map/container_options.h"
 #include "cli/map/container_parts.h"
 #include "cli/map/written.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
 #include "proto/msg.h"
 
 #include <ctype.h>

@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "cli/compose/spec.h"
 #include "cli/map/map.h"
-#include "proto/log_driver.h"
+#include "proto/monitor/log_driver.h"
 
 #include <strings.h>
 

@@ -6,8 +6,8 @@
 #include "base/str.h"
 #include "cli/project/project.h"
 #include "cli/service/project_files.h"
-#include "proto/project_mount.h"
-#include "proto/volume_group.h"
+#include "proto/data/project_mount.h"
+#include "proto/data/volume_group.h"
 
 #include <sys/stat.h>
 #include <unistd.h>

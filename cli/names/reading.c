@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "cli/client/find_task.h"
 #include "proto/container.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 void reading_fini(struct reading *r)
 {

@@ -8,11 +8,11 @@
 #include "cli/client/lookup.h"
 #include "cli/client/volume_usage.h"
 #include "cli/output/human.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
+#include "proto/data/volume_group.h"
 #include "proto/history.pb-c.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 static const struct {
 	enum name_kind kind;

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/output/human.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "proto/task_state.h"
 
 enum { ADDRESSES_MAX = 3 }; /* shown for each port */

@@ -11,7 +11,7 @@
 #include "cli/output/question.h"
 #include "cli/output/table.h"
 #include "cli/output/terminal.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "proto/task_state.h"
 
 #include <stdio.h>

@@ -2,11 +2,11 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/data_mark.h"
+#include "proto/data/data_mark.h"
+#include "proto/data/volume_group.h"
 #include "proto/deploy/risk.h"
 #include "proto/local_data.h"
 #include "proto/msg_json.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 #include <ctype.h>

@@ -8,9 +8,9 @@
 #include "cli/output/human.h"
 #include "cli/output/table.h"
 #include "cli/output/terminal.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 struct measurement data_set_measure(struct client *client, const Pb__DataSet *set)
 {

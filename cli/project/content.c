@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/output/human.h"
-#include "proto/project_mount.h"
+#include "proto/data/project_mount.h"
 
 #include <fcntl.h>
 #include <stdio.h>

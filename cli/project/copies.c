@@ -5,9 +5,9 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/data/project_mount.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 #include <sys/stat.h>

@@ -7,7 +7,7 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/project/stamp.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
 #include "proto/msg.h"
 #include "runtime/project/facts.h"
 

@@ -10,9 +10,9 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/project/identity.h"
+#include "proto/data/project_mount.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
-#include "proto/project_mount.h"
-#include "proto/volume_group.h"
 
 enum { ADVICE_MAX_BYTES = 2000 };
 

@@ -14,7 +14,7 @@ struct source {
 	char *real_path;  /* without links; NULL if it is missing */
 	char *name;       /* relative to the project */
 	char *shown_name; /* "./html" */
-	char *place;      /* its path in the stack's directory (proto/project_mount.h) */
+	char *place;      /* its path in the stack's directory (proto/data/project_mount.h) */
 	enum source_type type;
 	int access_errno; /* why it could not be examined */
 	bool is_written;

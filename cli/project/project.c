@@ -6,9 +6,9 @@
 #include "base/str.h"
 #include "cli/output/human.h"
 #include "proto/container.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/pin.h"
-#include "proto/project_mount.h"
+#include "proto/node/pin.h"
 #include "proto/service_state.h"
 
 #include <errno.h>

@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_features.h"
-#include "proto/volume_group.h"
 
 /* A path on a node that containers no longer write to can still be replaced by the project's. */
 static bool can_reset(const struct sending *s, const struct source *source)

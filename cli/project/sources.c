@@ -5,9 +5,9 @@
 #include "base/path.h"
 #include "base/portable.h"
 #include "base/str.h"
-#include "proto/access.h"
 #include "proto/container.h"
-#include "proto/project_mount.h"
+#include "proto/data/access.h"
+#include "proto/data/project_mount.h"
 
 #include <errno.h>
 #include <limits.h>

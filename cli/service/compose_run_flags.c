@@ -5,9 +5,9 @@
 #include "base/units.h"
 #include "cli/service/env_flags.h"
 #include "cli/service/service_flags.h"
+#include "proto/container/secret_env.h"
 #include "proto/expand.h"
 #include "proto/msg.h"
-#include "proto/secret_env.h"
 
 /*
  * Each row is {Compose's name, that of `service create`}. A capability is applied twice, because the

@@ -2,10 +2,10 @@
 #include "cli/service/service_flags_internal.h"
 
 #include "base/str.h"
-#include "proto/http_auth.h"
-#include "proto/http_cookie.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_auth.h"
+#include "proto/route/http_cookie.h"
+#include "proto/route/http_route.h"
 
 static Pb__HttpAuth *auth_of(Pb__HttpRoute *route)
 {

@@ -6,9 +6,9 @@
 #include "base/str.h"
 #include "cli/compose/spec.h"
 #include "cli/service/env_flags.h"
-#include "proto/log_driver.h"
+#include "proto/monitor/log_driver.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <arpa/inet.h>
 #include <strings.h>

@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "base/units.h"
 #include "cli/compose/spec.h"
-#include "proto/log_driver.h"
+#include "proto/monitor/log_driver.h"
 #include "proto/msg.h"
 
 static int parse_u64(const char *value, uint64_t *ret, struct sw_error *err)

@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "proto/format_version.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 struct rivals {
 	size_t n;

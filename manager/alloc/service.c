@@ -10,7 +10,7 @@
 #include "base/str.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "proto/service_state.h"
 
 #include <arpa/inet.h>

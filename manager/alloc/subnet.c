@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/cluster.h"
-#include "proto/proxy_source.h"
+#include "proto/route/proxy_source.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

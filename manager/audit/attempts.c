@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/subject.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 #include "proto/control.pb-c.h"
 
 /* A short word, such as "db", may begin some ID by chance. */

@@ -7,8 +7,8 @@
 #include "proto/cluster.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/network/ports.h"
 #include "proto/pki/pki.h"
-#include "proto/ports.h"
 
 enum {
 	DEFAULT_VXLAN_PORT = 4789,

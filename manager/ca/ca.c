@@ -7,7 +7,7 @@
 #include "base/str.h"
 #include "manager/store/access.h"
 #include "manager/store/events.h"
-#include "proto/cluster_pause.h"
+#include "proto/backup/cluster_pause.h"
 #include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"

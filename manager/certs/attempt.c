@@ -1,6 +1,6 @@
 /* Takes one row at a time through an ACME order. Meanwhile row_reconcile leaves that row alone. */
 #include "manager/certs/internal.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 enum { NODES_WAIT_MS = 10000, NODES_POLL_MS = 100 };
 

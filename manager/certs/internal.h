@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/certs/policy.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_route.h"
 
 #include <stdio.h>
 #include <sys/param.h>

@@ -11,7 +11,7 @@
 #pragma once
 
 #include "base/error.h"
-#include "proto/manager_fault.h"
+#include "proto/node/manager_fault.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -11,7 +11,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 struct agent_channel {
 	struct rpc_channel *rpc;

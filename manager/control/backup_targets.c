@@ -12,10 +12,10 @@
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/retentions.h"
 #include "manager/volumes/unsaved_mounts.h"
-#include "proto/backup_rules.h"
+#include "proto/backup/backup_rules.h"
+#include "proto/data/volume_group.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum { RESTIC_TIMEOUT_MS = 100 * 1000, PRUNE_TIMEOUT_MS = 24 * 3600 * 1000 };
 

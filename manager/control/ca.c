@@ -4,9 +4,9 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
 #include "proto/pki/web.h"
+#include "proto/route/http_route.h"
 
 #include <string.h>
 

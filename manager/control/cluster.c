@@ -11,11 +11,11 @@
 #include "manager/store/events.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
-#include "proto/http_route.h"
+#include "proto/monitor/webhook_body.h"
 #include "proto/msg.h"
 #include "proto/pki/keyfile.h"
 #include "proto/pki/pki.h"
-#include "proto/webhook_body.h"
+#include "proto/route/http_route.h"
 
 #include <stdlib.h>
 

@@ -3,8 +3,8 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/store/features.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 #include "proto/msg_merge.h"
 

@@ -8,10 +8,10 @@
 
 #include "base/path.h"
 #include "manager/control/project_record.h"
+#include "proto/container/secret_env.h"
 #include "proto/msg.h"
 #include "proto/msg_merge.h"
-#include "proto/ports.h"
-#include "proto/secret_env.h"
+#include "proto/network/ports.h"
 
 #include <strings.h>
 

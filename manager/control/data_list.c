@@ -9,7 +9,7 @@
 #include "manager/volumes/row.h"
 #include "proto/adopt_record.h"
 #include "proto/container.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"

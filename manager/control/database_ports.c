@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 /* Returns NULL unless that is the usual port of a database, and of little else. */
 static const char *name_database(uint32_t port)

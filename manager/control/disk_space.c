@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/methods.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 static const char *const methods_that_add_data[] = {
 	CONTROL_PATH "StackApply",   CONTROL_PATH "ServiceCreate", CONTROL_PATH "ServiceRun",

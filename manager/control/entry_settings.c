@@ -2,8 +2,8 @@
 
 #include "base/cidr.h"
 #include "base/str.h"
-#include "proto/entry.h"
 #include "proto/msg.h"
+#include "proto/route/entry.h"
 #include "proto/service_state.h"
 
 #include <arpa/inet.h>

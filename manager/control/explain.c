@@ -19,9 +19,9 @@
 #include "proto/condition/legacy.h"
 #include "proto/condition/next_try.h"
 #include "proto/condition/task.h"
-#include "proto/device_request.h"
+#include "proto/container/device_request.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 #include "proto/service_state.h"
 
 #include <inttypes.h>

@@ -4,8 +4,8 @@
 #include "base/str.h"
 #include "manager/control/visible.h"
 #include "proto/adopt_record.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #define CLUSTER_REF "cluster"
 

@@ -5,8 +5,8 @@
 #include "base/str.h"
 #include "manager/control/visible.h"
 #include "manager/history/summary.h"
-#include "proto/history_figures.h"
 #include "proto/methods.h"
+#include "proto/monitor/history_figures.h"
 #include "proto/msg.h"
 
 enum { TIMEOUT_MS = 10000 };

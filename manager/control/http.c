@@ -6,11 +6,11 @@
 #include "manager/control/http_answers.h"
 #include "manager/control/visible.h"
 #include "manager/http/maintenance.h"
-#include "proto/entry.h"
-#include "proto/http_maintenance.h"
-#include "proto/http_route.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
+#include "proto/route/entry.h"
+#include "proto/route/http_maintenance.h"
+#include "proto/route/http_route.h"
+#include "proto/route/http_status.h"
 
 enum { ADDRESSES_MAX = 5000, EXPLAINED_MAX = 20 };
 

@@ -4,9 +4,9 @@
 #include "base/str.h"
 #include "manager/http/node_answers.h"
 #include "proto/condition/task.h"
-#include "proto/http_route.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
+#include "proto/route/http_route.h"
+#include "proto/route/http_status.h"
 
 enum { CAUSES_MAX = 4 };
 

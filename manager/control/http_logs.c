@@ -3,10 +3,10 @@
 
 #include "base/str.h"
 #include "manager/control/visible.h"
-#include "proto/http_log.h"
-#include "proto/http_route.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
+#include "proto/route/http_log.h"
+#include "proto/route/http_route.h"
 
 enum { TIMEOUT_MS = 15000, PAGE_MAX_BYTES = 512 << 10, REPLY_MAX_BYTES = 2 << 20 };
 

@@ -4,9 +4,9 @@
 #include "manager/http/maintenance.h"
 #include "proto/format_features.h"
 #include "proto/format_version.h"
-#include "proto/http_maintenance.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_maintenance.h"
+#include "proto/route/http_route.h"
 
 /* The site of a service that was deployed a moment ago may not be written yet. */
 static bool has_forwarding_route(const Pb__Service *s, const Pb__HttpSite *site)

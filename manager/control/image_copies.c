@@ -5,12 +5,12 @@
 #include "base/str.h"
 #include "manager/control/image_spares.h"
 #include "proto/deploy/missing_parts.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 enum {
 	DELAY_MS = 500,

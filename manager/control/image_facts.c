@@ -4,7 +4,7 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "base/utf8.h"
-#include "proto/access.h"
+#include "proto/data/access.h"
 #include "proto/msg.h"
 
 enum { VOLUMES_MAX = 64, PATH_MAX_BYTES = 512, VERSION_MAX_BYTES = 40 };

@@ -4,8 +4,8 @@
 #include "base/str.h"
 #include "manager/store/features.h"
 #include "proto/container.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 #include "proto/msg.h"
 
 enum {

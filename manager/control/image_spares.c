@@ -6,11 +6,11 @@
 #include "manager/sched/sched.h"
 #include "manager/volumes/members.h"
 #include "proto/container.h"
+#include "proto/data/volume_group.h"
 #include "proto/image_name.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 enum {
 	HOLDERS_WANTED = 2,

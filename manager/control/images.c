@@ -20,15 +20,15 @@
 #include "manager/scope/images.h"
 #include "manager/store/access.h"
 #include "proto/container.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_version.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 #include "proto/peer.pb-c.h"
-#include "proto/volume_group.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /*
- * Has the state saved to each target that keeps it, whenever proto/kept_schedule.h says so. An attempt
+ * Has the state saved to each target that keeps it, whenever proto/backup/kept_schedule.h says so. An attempt
  * has three steps: it is recorded, the upload runs, and its outcome is recorded.
  */
 #include "manager/control/kept.h"
@@ -9,9 +9,9 @@
 #include "base/str.h"
 #include "manager/control/releases.h"
 #include "manager/store/features.h"
-#include "proto/kept_schedule.h"
+#include "proto/backup/kept_schedule.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum { LOOK_INTERVAL_MS = 60000, CONFLICT_DELAY_MS = 200, EARLIER_RELEASES_MAX = 1000 };
 

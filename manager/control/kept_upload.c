@@ -6,12 +6,12 @@
 #include "manager/control/releases.h"
 #include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
-#include "proto/kept_parts.h"
-#include "proto/kept_schedule.h"
+#include "proto/backup/kept_parts.h"
+#include "proto/backup/kept_schedule.h"
+#include "proto/data/volume_group.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <endian.h>
 

@@ -6,10 +6,10 @@
 #include "base/strmap.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/members.h"
-#include "proto/backup_retention.h"
+#include "proto/backup/backup_retention.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <sys/param.h>
 

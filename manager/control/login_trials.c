@@ -3,9 +3,9 @@
 #include "base/str.h"
 #include "manager/sched/builders.h"
 #include "proto/container.h"
+#include "proto/image/registry_login.h"
 #include "proto/logins.pb-c.h"
 #include "proto/methods.h"
-#include "proto/registry_login.h"
 #include "proto/task_state.h"
 
 enum {

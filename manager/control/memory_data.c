@@ -3,11 +3,11 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/backup_command.h"
+#include "proto/backup/backup_command.h"
+#include "proto/data/volume_group.h"
 #include "proto/image_name.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <strings.h>
 

@@ -11,11 +11,11 @@
 #include "base/str.h"
 #include "manager/control/http_answers.h"
 #include "proto/condition/task.h"
-#include "proto/http_route.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "proto/probe.h"
+#include "proto/route/http_route.h"
+#include "proto/route/http_status.h"
 
 #include <string.h>
 

@@ -10,10 +10,10 @@
 #include "base/str.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/row.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
-#include "proto/volume_group.h"
 
 static size_t count_managers(const struct store *s)
 {

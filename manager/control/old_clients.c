@@ -2,9 +2,9 @@
 
 #include "manager/control/deploy_backup.h"
 #include "manager/store/features.h"
+#include "proto/container/secret_env.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
-#include "proto/secret_env.h"
 
 static bool has_secret_variables(const Pb__ServiceSpec *spec)
 {

@@ -12,9 +12,9 @@
 #include "base/str.h"
 #include "manager/control/adopted_ports.h"
 #include "manager/control/compose_checks.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
+#include "proto/container/secret_env.h"
 #include "proto/msg.h"
-#include "proto/secret_env.h"
 #include "proto/service_state.h"
 
 /* Turns the spec into a job with one task that runs once. */

@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "manager/control/scoped_writes.h"
 #include "proto/msg.h"
-#include "proto/operator.h"
+#include "proto/operator/operator.h"
 #include "proto/pki/pki.h"
 
 #include <sys/param.h>

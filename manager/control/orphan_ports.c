@@ -2,7 +2,7 @@
 
 #include "base/str.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "proto/task_state.h"
 
 /* Whether none of the service's tasks runs, or will without being asked to. */

@@ -3,9 +3,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/sched.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
 #include "proto/msg_diff.h"
-#include "proto/project_mount.h"
 #include "proto/task_state.h"
 
 #include <sys/param.h>

@@ -6,7 +6,7 @@
 #include "manager/alloc/alloc.h"
 #include "manager/store/features.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <arpa/inet.h>
 

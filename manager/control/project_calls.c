@@ -10,12 +10,12 @@
 #include "manager/control/rights.h"
 #include "manager/scope/gifts.h"
 #include "manager/store/features.h"
+#include "proto/data/project_mount.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 #include "proto/pki/project_key.h"
 #include "proto/project.pb-c.h"
-#include "proto/project_mount.h"
 #include "proto/task_state.h"
 
 /* Up to three managers keep every tree. A worker steps in if fewer than two are up. */

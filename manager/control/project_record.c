@@ -3,9 +3,9 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/store/features.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
 #include "proto/pki/project_key.h"
-#include "proto/project_mount.h"
 
 enum { SOURCES_MAX = 4096, IDENTITY_MAX_BYTES = 256 << 10 };
 

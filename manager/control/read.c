@@ -13,7 +13,7 @@
 #include "proto/container.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 #include "manager/control/internal.h"
 
 #include "base/str.h"
-#include "proto/manager_fault.h"
+#include "proto/node/manager_fault.h"
 
 /* The name of a manager, for messages. */
 static const char *manager_name(const struct control *c, const Pb__ManagerStatus *m)

@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/format_version.h"
+#include "proto/image/registry_login.h"
 #include "proto/msg.h"
-#include "proto/registry_login.h"
 
 #include <string.h>
 

@@ -15,12 +15,12 @@
 #include "manager/control/image_tags.h"
 #include "manager/control/rights.h"
 #include "manager/scope/images.h"
+#include "proto/image/registry_login.h"
 #include "proto/image_name.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 #include "proto/peer.pb-c.h"
-#include "proto/registry_login.h"
 
 enum {
 	LOOKUPS_MAX = 8,             /* the limit on concurrent lookups per request */

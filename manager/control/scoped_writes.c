@@ -12,10 +12,10 @@
 #include "manager/scope/claimed_volumes.h"
 #include "manager/scope/gifts.h"
 #include "manager/scope/owner.h"
+#include "proto/data/volume_group.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/pki/project_key.h"
-#include "proto/volume_group.h"
 
 enum { PROJECTS_MAX = 64 };
 

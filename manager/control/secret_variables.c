@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/rights.h"
+#include "proto/container/secret_env.h"
 #include "proto/msg.h"
-#include "proto/secret_env.h"
 
 enum { NAMES_MAX_BYTES = 400 };
 

@@ -1,5 +1,5 @@
 /**
- * Judges the secrets that a transaction's services get as variables (proto/secret_env.h). That covers a
+ * Judges the secrets that a transaction's services get as variables (proto/container/secret_env.h). That covers a
  * new spec and new content alike, because a secret's new version changes each service that uses it.
  *
  * Both functions tell something of a secret's content, so they do nothing for a read-only caller.

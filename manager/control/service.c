@@ -19,10 +19,10 @@
 #include "manager/volumes/awaited.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/container/restart_label.h"
 #include "proto/deploy/kept_rules.h"
 #include "proto/format_features.h"
 #include "proto/msg.h"
-#include "proto/restart_label.h"
 #include "proto/service_state.h"
 
 #include <arpa/inet.h>

@@ -9,8 +9,8 @@
 #include "manager/data/copies.h"
 #include "manager/volumes/row.h"
 #include "manager/volumes/sync_status.h"
-#include "proto/sync_state.h"
-#include "proto/sync_support.h"
+#include "proto/standby/sync_state.h"
+#include "proto/standby/sync_support.h"
 
 enum { MIB = 1 << 20 };
 

@@ -9,8 +9,8 @@
 #include "manager/volumes/carry.h"
 #include "manager/volumes/mounters.h"
 #include "manager/volumes/row.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 
 static const Pb__Project *find_project(const struct store_tx *tx, const char *stack)
 {

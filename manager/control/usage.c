@@ -10,11 +10,11 @@
 #include "base/str.h"
 #include "manager/control/visible.h"
 #include "manager/scope/event_owners.h"
-#include "proto/access.h"
+#include "proto/data/access.h"
+#include "proto/data/volume_group.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
-#include "proto/volume_group.h"
 
 enum { QUERY_TIMEOUT_MS = 2000, REMOVE_TIMEOUT_MS = 20000 };
 

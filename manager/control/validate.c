@@ -9,12 +9,12 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "manager/store/constraint.h"
-#include "proto/backup_command.h"
+#include "proto/backup/backup_command.h"
 #include "proto/container.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
+#include "proto/container/secret_env.h"
 #include "proto/expand.h"
 #include "proto/format_version.h"
-#include "proto/secret_env.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

@@ -5,8 +5,8 @@
 #include "manager/control/scoped_writes.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/carry_plan.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 /* The copy stops the tasks in any case. As an update, that is something a client can wait for. */
 static void renew_tasks(struct control *c, struct store_tx *tx, const Pb__Service *s)

@@ -11,12 +11,12 @@
 #include "manager/data/newer_backups.h"
 #include "manager/volumes/leftovers.h"
 #include "manager/volumes/requests.h"
-#include "proto/anonymous_volumes.h"
+#include "proto/data/anonymous_volumes.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 /* ---- anonymous volumes ---- */

@@ -12,9 +12,9 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
 #include "proto/container.h"
+#include "proto/data/volume_group.h"
 #include "proto/methods.h"
 #include "proto/msg_escape.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 enum { REPORT_MAX_BYTES = 64 << 10 };

@@ -4,8 +4,8 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/store/features.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum {
 	PAUSE_MAX_MS = 10 * 60 * 1000,

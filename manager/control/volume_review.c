@@ -9,7 +9,7 @@
 #include "manager/control/memory_data.h"
 #include "manager/data/companion_pool.h"
 #include "manager/volumes/left_out.h"
-#include "proto/sync_state.h"
+#include "proto/standby/sync_state.h"
 
 /* The services as `tx` has them, and the policies of the stack that is being deployed. */
 struct view {

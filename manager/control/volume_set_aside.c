@@ -7,9 +7,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "proto/held_data.h"
-#include "proto/sync_state.h"
-#include "proto/volume_group.h"
+#include "proto/data/held_data.h"
+#include "proto/data/volume_group.h"
+#include "proto/standby/sync_state.h"
 
 #include <inttypes.h>
 

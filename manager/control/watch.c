@@ -15,7 +15,7 @@
 #include "manager/store/events.h"
 #include "manager/store/selection.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 /* Pages are kept small so that the stream's queue still has plenty of room for change events. */
 enum { PAGE_MAX_BYTES = 128 << 10, PAGE_MAX_OBJECTS = 20000 };

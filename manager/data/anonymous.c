@@ -7,7 +7,7 @@
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
 #include "manager/data/places.h"
-#include "proto/anonymous_volumes.h"
+#include "proto/data/anonymous_volumes.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"

@@ -3,11 +3,11 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/data/project_mount.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_version.h"
 #include "proto/local_data.h"
-#include "proto/node_fault.h"
-#include "proto/project_mount.h"
-#include "proto/volume_group.h"
+#include "proto/node/node_fault.h"
 
 bool claims_are_heeded(const struct store *s)
 {

@@ -1,12 +1,12 @@
 /**
- * The nodes whose disks hold data under a name, by their own word (proto/held_data.h). The records
+ * The nodes whose disks hold data under a name, by their own word (proto/data/held_data.h). The records
  * (copies.h) say where a task goes. These claims only keep it from starting without its data, when
  * the records are wrong: after the managers were restored, or a host has joined anew.
  */
 #pragma once
 
 #include "manager/store/tx.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
 
 /** Whether the cluster's format can store the operator's answers. Until then, claims don't count. */
 bool claims_are_heeded(const struct store *s);

@@ -3,10 +3,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
+#include "proto/data/volume_group.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 /* A network and a volume may have the same name, so a bridge's tie is named by its description. */
 static void add_bridges(struct ties *ties, const struct store_tx *tx, const Pb__TaskSpec *spec)

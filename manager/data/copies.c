@@ -6,10 +6,10 @@
 #include "manager/data/claims.h"
 #include "manager/store/events.h"
 #include "manager/store/features.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 /* The ID is never 0. */
 static uint64_t volume_copy_id(const char *name, uint64_t node_id)

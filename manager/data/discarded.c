@@ -9,9 +9,9 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
+#include "proto/data/volume_group.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 static const Pb__Task *find_first_task(const struct store *store, const Pb__Service *s)

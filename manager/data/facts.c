@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/access.h"
+#include "proto/data/access.h"
 #include "proto/msg.h"
 
 /* Answers count too, so that the rounds of wishes end. Past these limits, a review guesses. */

@@ -6,8 +6,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/data/volume_group.h"
 #include "proto/service_state.h"
-#include "proto/volume_group.h"
 
 /* Data that has only moved to another path is not lost, unless the two have traded places. */
 static bool is_lost(const struct place *was, const struct places *before,

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 static bool has_volume_at(const Pb__ImageFacts *image, const char *target)
 {

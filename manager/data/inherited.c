@@ -8,8 +8,8 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 /* What a project only sends is a part of its release, and would stay as it is for ever. */
 static bool can_be_inherited(const Pb__Mount *m)

@@ -5,11 +5,11 @@
 #include "manager/data/anonymous.h"
 #include "manager/data/copies.h"
 #include "manager/data/internal.h"
-#include "proto/data_mark.h"
-#include "proto/held_data.h"
+#include "proto/data/data_mark.h"
+#include "proto/data/held_data.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 enum { FORMER_PLACES_MAX = 8 }; /* of one copy; the oldest makes room */

@@ -6,11 +6,11 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
-#include "proto/data_mark.h"
+#include "proto/data/data_mark.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 #include <sys/param.h>

@@ -5,8 +5,8 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 static char *describe(const struct data_review *r, const struct loss *l)

@@ -4,10 +4,10 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/internal.h"
-#include "proto/backup_rules.h"
-#include "proto/held_data.h"
+#include "proto/backup/backup_rules.h"
+#include "proto/data/held_data.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum { UNSEEN_MAX = 1000 }; /* for each target, so that its row stays small */
 

@@ -3,11 +3,11 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
-#include "proto/anonymous_volumes.h"
 #include "proto/container.h"
+#include "proto/data/anonymous_volumes.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 #include <sys/param.h>

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/strmap.h"
-#include "proto/data_mark.h"
+#include "proto/data/data_mark.h"
 #include "proto/local_data.h"
 
 struct place {

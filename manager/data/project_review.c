@@ -5,9 +5,9 @@
 #include "manager/data/companion_pool.h"
 #include "manager/data/internal.h"
 #include "manager/data/warnings.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 

@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/internal.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 void replaced_data_judge(struct data_review *r, const Pb__VolumeCopy *from, const char *to,
 			 uint64_t service_id, uint32_t slot)

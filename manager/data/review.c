@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "manager/data/anonymous.h"
 #include "manager/data/left_behind.h"
-#include "proto/anonymous_volumes.h"
+#include "proto/data/anonymous_volumes.h"
 #include "proto/msg.h"
 
 enum { RISKS_MAX = 200 }; /* one more stands for all others */

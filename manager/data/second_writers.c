@@ -11,11 +11,11 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/store/constraint.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
+#include "proto/data/volume_group.h"
 #include "proto/replacement.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 #include <sys/param.h>
 

@@ -5,12 +5,12 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/features.h"
-#include "proto/access.h"
 #include "proto/condition/task.h"
+#include "proto/data/access.h"
+#include "proto/data/volume_group.h"
 #include "proto/deploy/rules.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-#include "proto/volume_group.h"
 
 #include <sys/param.h>
 #include <sys/stat.h>

@@ -9,9 +9,9 @@
 #include "manager/data/internal.h"
 #include "manager/store/constraint.h"
 #include "proto/container.h"
+#include "proto/data/volume_group.h"
 #include "proto/replacement.h"
 #include "proto/service_state.h"
-#include "proto/volume_group.h"
 
 struct review {
 	struct data_review *risks;

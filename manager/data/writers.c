@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 
 /* Returns NULL unless the service has a container_name and several replicas. */

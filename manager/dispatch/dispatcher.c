@@ -14,12 +14,12 @@
 #include "base/mem.h"
 #include "manager/dispatch/sanitize.h"
 #include "manager/store/access.h"
-#include "proto/clock_skew.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/msg_escape.h"
+#include "proto/node/clock_skew.h"
 
 #include <string.h>
 

@@ -7,7 +7,7 @@
 #include "manager/volumes/origin.h"
 #include "proto/cluster.h"
 #include "proto/container.h"
-#include "proto/registry_login.h"
+#include "proto/image/registry_login.h"
 
 #include <arpa/inet.h>
 

@@ -6,9 +6,9 @@
 #include "manager/sched/platform.h"
 #include "manager/sched/sched.h"
 #include "proto/container.h"
-#include "proto/entry.h"
+#include "proto/image/registry_login.h"
 #include "proto/msg.h"
-#include "proto/registry_login.h"
+#include "proto/route/entry.h"
 
 static void mark_dirty(struct agent_session *s)
 {

@@ -7,8 +7,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_route.h"
 
 enum { HTTP = PB__NETWORK_ID__NETWORK_HTTP };
 

@@ -4,11 +4,11 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "proto/data/held_data.h"
 #include "proto/generic_resources.h"
-#include "proto/held_data.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
 #include "proto/msg_escape.h"
+#include "proto/route/http_status.h"
 
 enum { UNBOUND_MOUNTS_MAX = 256 }; /* any further mounts are taken to be local */
 enum { LAST_EXIT_TEXT_MAX = 100 };

@@ -3,16 +3,16 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/compose_container.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/expand.h"
 #include "proto/format_version.h"
-#include "proto/http_route.h"
-#include "proto/http_status.h"
 #include "proto/msg.h"
-#include "proto/network_encryption.h"
-#include "proto/ports.h"
+#include "proto/network/network_encryption.h"
+#include "proto/network/ports.h"
+#include "proto/route/http_route.h"
+#include "proto/route/http_status.h"
 
 #include <arpa/inet.h>
 

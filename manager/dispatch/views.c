@@ -11,12 +11,12 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/compose_container.h"
 #include "proto/condition/task.h"
-#include "proto/http_route.h"
-#include "proto/http_status.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
+#include "proto/route/http_route.h"
+#include "proto/route/http_status.h"
 
 enum { INGRESS = PB__NETWORK_ID__NETWORK_INGRESS };
 

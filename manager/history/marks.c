@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/condition/legacy.h"
-#include "proto/history_figures.h"
+#include "proto/monitor/history_figures.h"
 #include "proto/msg.h"
 
 static const char *attribute(const Pb__Event *e, const char *key)

@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "manager/history/marks.h"
 #include "proto/container.h"
-#include "proto/history_figures.h"
+#include "proto/monitor/history_figures.h"
 #include "proto/msg.h"
 
 #define DAY_MS (INT64_C(24) * 60 * 60 * 1000)

@@ -6,9 +6,9 @@
 #include "manager/http/logins.h"
 #include "manager/http/other_proxies.h"
 #include "manager/http/site.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
 #include "proto/msg_merge.h"
+#include "proto/route/http_route.h"
 
 #define WAYS_OUT "move the proxy with \"swarmctl update --http-ports 8080,8443\""
 

@@ -3,10 +3,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/http/site.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
-#include "proto/http_auth.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
+#include "proto/route/http_auth.h"
 
 #include <strings.h>
 

@@ -10,12 +10,12 @@
 #include "manager/http/site.h"
 #include "manager/store/features.h"
 #include "proto/condition/task.h"
-#include "proto/http_maintenance.h"
-#include "proto/http_route.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
+#include "proto/route/http_maintenance.h"
+#include "proto/route/http_route.h"
 #include "proto/service_state.h"
-#include "proto/volume_group.h"
 
 #include <sys/param.h>
 

@@ -2,9 +2,9 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/http_route.h"
-#include "proto/http_status.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
+#include "proto/route/http_route.h"
+#include "proto/route/http_status.h"
 
 char *node_answers_find_problem(const struct store *store, const Pb__Node *n)
 {

@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/http/traefik_labels.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_route.h"
 
 #include <strings.h>
 

@@ -8,8 +8,8 @@
 #include "manager/http/traefik.h"
 #include "manager/http/traefik_middleware.h"
 #include "proto/format_features.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_route.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -4,9 +4,9 @@
 #include "manager/http/maintenance.h"
 #include "manager/http/site.h"
 #include "proto/format_version.h"
-#include "proto/http_auth.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_auth.h"
+#include "proto/route/http_route.h"
 
 enum { INSIDE_PORT_FIRST = 10000, INSIDE_PORT_COUNT = 50000 };
 

@@ -7,9 +7,9 @@
 #include "manager/http/traefik_middleware.h"
 #include "manager/http/traefik_rule.h"
 #include "proto/format_features.h"
-#include "proto/http_auth.h"
-#include "proto/http_cookie.h"
 #include "proto/msg.h"
+#include "proto/route/http_auth.h"
+#include "proto/route/http_cookie.h"
 
 #include <strings.h>
 

@@ -4,9 +4,9 @@
 #include "base/str.h"
 #include "manager/http/traefik_advice.h"
 #include "proto/container.h"
-#include "proto/http_auth.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_auth.h"
+#include "proto/route/http_route.h"
 
 /* Options that no label can have, because keys are lowercase. */
 #define CONFLICT "CONFLICT"

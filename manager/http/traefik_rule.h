@@ -1,7 +1,7 @@
 /** Reads the rule of one of Traefik's routers, such as "Host(`a.example`) && PathPrefix(`/api`)". */
 #pragma once
 
-#include "proto/http_route.h"
+#include "proto/route/http_route.h"
 
 enum { TRAEFIK_TERMS_MAX = 64 };
 

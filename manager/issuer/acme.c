@@ -11,7 +11,7 @@
 #include "manager/issuer/dns_hook.h"
 #include "manager/issuer/look.h"
 #include "manager/issuer/uacme.h"
-#include "proto/http_route.h"
+#include "proto/route/http_route.h"
 
 enum { HTTP_ORDER_TIMEOUT_MS = 3 * 60 * 1000 };
 

@@ -5,8 +5,8 @@
 #include "base/log.h"
 #include "manager/issuer/hook.h"
 #include "manager/leader/hook_job.h"
-#include "proto/cluster_pause.h"
-#include "proto/http_route.h"
+#include "proto/backup/cluster_pause.h"
+#include "proto/route/http_route.h"
 
 enum { POLL_MS = 200, TIMEOUT_MINUTES = 10 };
 

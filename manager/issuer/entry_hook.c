@@ -4,7 +4,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "manager/issuer/hook.h"
-#include "proto/entry.h"
+#include "proto/route/entry.h"
 
 /* With a delay of 0, libuv could run step after step without polling in between. */
 enum { SOON_MS = 1 };

@@ -5,8 +5,8 @@
 #include "manager/leader/entry_choice.h"
 #include "manager/leader/hook_job.h"
 #include "manager/store/events.h"
-#include "proto/entry.h"
 #include "proto/msg.h"
+#include "proto/route/entry.h"
 
 enum {
 	/* Nodes notice a fault of all of them at different times, and a proxy may be replaced. */

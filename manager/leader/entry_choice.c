@@ -4,9 +4,9 @@
 #include "manager/http/node_answers.h"
 #include "manager/sched/platform.h"
 #include "manager/sched/sched.h"
-#include "proto/entry.h"
-#include "proto/http_status.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
+#include "proto/route/entry.h"
+#include "proto/route/http_status.h"
 
 /* What counts against a node, the weightiest first. */
 enum mark {

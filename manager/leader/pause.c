@@ -4,9 +4,9 @@
 #include "manager/store/constraint.h"
 #include "manager/store/held_stacks.h"
 #include "manager/store/reasons.h"
-#include "proto/cluster_pause.h"
+#include "proto/backup/cluster_pause.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 enum { UNMET_CONSTRAINTS_MAX = 200 };
 

@@ -6,7 +6,7 @@
 #include "manager/leader/liveness.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
-#include "proto/http_route.h"
+#include "proto/route/http_route.h"
 
 /*
  * For each of its networks, a node receives a "view" that lists the network's endpoints. A task

@@ -10,10 +10,10 @@
 #include "manager/store/task_requests.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
+#include "proto/container/grace_period.h"
 #include "proto/format_features.h"
-#include "proto/grace_period.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 struct report { /* either `status` or `description` is set */
 	uint64_t node_id;

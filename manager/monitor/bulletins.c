@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "manager/monitor/payload.h"
 #include "manager/monitor/post.h"
+#include "proto/backup/cluster_pause.h"
 #include "proto/cluster.h"
-#include "proto/cluster_pause.h"
 
 #include <string.h>
 

@@ -10,7 +10,7 @@
 #include "manager/sched/sched.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/status.h"
-#include "proto/problem.h"
+#include "proto/monitor/problem.h"
 #include "proto/task_state.h"
 
 enum failure_reason { FAILED, REJECTED, RESTARTED, N_FAILURE_REASONS };

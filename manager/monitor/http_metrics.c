@@ -3,8 +3,8 @@
 #include "base/id.h"
 #include "base/metrics.h"
 #include "base/strmap.h"
-#include "proto/http_route.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
+#include "proto/route/http_route.h"
 
 static void write_nodes(const struct store *s, struct sw_buf *out)
 {

@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/outside.h"
 #include "base/str.h"
-#include "proto/webhook_body.h"
+#include "proto/monitor/webhook_body.h"
 
 enum { POST_TIMEOUT_S = 30, ANSWER_MAX_BYTES = 200, SECRET_MIN_BYTES = 8 };
 

@@ -7,8 +7,8 @@
 #include "manager/monitor/payload.h"
 #include "manager/monitor/post.h"
 #include "manager/store/events.h"
+#include "proto/backup/cluster_pause.h"
 #include "proto/cluster.h"
-#include "proto/cluster_pause.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 

@@ -5,9 +5,9 @@
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
-#include "proto/cluster_pause.h"
+#include "proto/backup/cluster_pause.h"
 #include "proto/condition/legacy.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 enum { RECHECK_MS = 100 }; /* a hold is brief, so the group is polled rather than watched */
 

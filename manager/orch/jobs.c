@@ -10,8 +10,8 @@
 #include "base/cron.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/cluster_pause.h"
-#include "proto/compose_container.h"
+#include "proto/backup/cluster_pause.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>

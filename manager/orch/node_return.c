@@ -9,9 +9,9 @@
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 static bool is_undecided(const Pb__Task *t, uint64_t node_id)
 {

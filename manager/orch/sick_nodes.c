@@ -6,7 +6,7 @@
 #include "manager/orch/internal.h"
 
 #include "proto/condition/task.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 enum { RECHECK_MS = 10000 };
 

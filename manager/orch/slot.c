@@ -16,7 +16,7 @@
 #include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
 #include "proto/condition/task.h"
-#include "proto/grace_period.h"
+#include "proto/container/grace_period.h"
 #include "proto/service_state.h"
 
 enum { STOP_MARGIN_MS = 60 * 1000, KILL_MARGIN_MS = 3000 };

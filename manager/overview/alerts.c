@@ -5,9 +5,9 @@
 #include "manager/overview/internal.h"
 #include "manager/store/events.h"
 #include "manager/store/features.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 /* What a candidate proposes. Any other value is the hash of a new title and kind. */
 enum { CHANGE_BEGIN = 1, CHANGE_END };

@@ -5,7 +5,7 @@
 #include "manager/overview/internal.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/status.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 /* ---- copies that nothing uses ---- */
 

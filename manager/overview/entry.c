@@ -1,9 +1,9 @@
 #include "manager/overview/entry.h"
 
 #include "base/mem.h"
-#include "proto/cluster_pause.h"
-#include "proto/entry.h"
+#include "proto/backup/cluster_pause.h"
 #include "proto/msg.h"
+#include "proto/route/entry.h"
 
 static void add_problem(struct survey *sv, enum problem_id id, const char *detail)
 {

@@ -5,8 +5,8 @@
 #include "base/str.h"
 #include "manager/data/left_behind.h"
 #include "manager/volumes/two_sets.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 /* The service that left the data may be gone, and then the data concerns only its project. */
 static bool concerns_subject(const struct survey *sv, const Pb__VolumeCopy *c,

@@ -13,7 +13,7 @@
 #include "proto/condition/findings.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/sentences.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 /**
  * When no node has room for a task, the node that comes closest is called the "closest fit". This

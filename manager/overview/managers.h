@@ -5,7 +5,7 @@
 #pragma once
 
 #include "manager/store/store.h"
-#include "proto/manager_fault.h"
+#include "proto/node/manager_fault.h"
 
 struct manager_list {
 	const struct store *store; /* for the names */

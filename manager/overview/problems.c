@@ -9,10 +9,10 @@
 #include "manager/overview/internal.h"
 #include "manager/volumes/status.h"
 #include "manager/volumes/sync_status.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
-#include "proto/sync_state.h"
-#include "proto/volume_group.h"
+#include "proto/standby/sync_state.h"
 
 static char *format_headline(uint32_t n_problems)
 {

@@ -5,9 +5,9 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "manager/data/newer_backups.h"
-#include "proto/cluster_pause.h"
+#include "proto/backup/cluster_pause.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
-#include "proto/volume_group.h"
 
 enum { NAMED_BACKUPS_MAX = 5 }; /* for each project */
 

@@ -7,14 +7,14 @@
 #include "manager/store/completion.h"
 #include "manager/volumes/history_view.h"
 #include "proto/condition/task.h"
+#include "proto/data/volume_group.h"
 #include "proto/generation.h"
-#include "proto/http_maintenance.h"
-#include "proto/http_route.h"
-#include "proto/http_status.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
-#include "proto/volume_group.h"
+#include "proto/network/ports.h"
+#include "proto/route/http_maintenance.h"
+#include "proto/route/http_route.h"
+#include "proto/route/http_status.h"
 
 #include <stdio.h>
 

@@ -5,10 +5,10 @@
 #include "manager/sched/platform.h"
 #include "manager/sched/sched.h"
 #include "manager/store/access.h"
+#include "proto/image/image_owner.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 /* Each outweighs all before it together. A node may lack any, so that a cluster of one can build. */
 enum merit {

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/device_request.h"
+#include "proto/container/device_request.h"
 #include "proto/generic_resources.h"
 #include "proto/msg.h"
 

@@ -19,10 +19,10 @@
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/condition/legacy.h"
-#include "proto/node_fault.h"
-#include "proto/sync_state.h"
+#include "proto/data/volume_group.h"
+#include "proto/node/node_fault.h"
+#include "proto/standby/sync_state.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 /* The reasons for choosing a node, weakest first. */
 enum affinity {

@@ -9,11 +9,11 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/data/volume_group.h"
 #include "proto/grant.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/node_fault.h"
-#include "proto/volume_group.h"
+#include "proto/node/node_fault.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -10,10 +10,10 @@
 #include "base/str.h"
 #include "proto/condition/legacy.h"
 #include "proto/grant.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
-#include "proto/network_encryption.h"
-#include "proto/node_fault.h"
+#include "proto/network/network_encryption.h"
+#include "proto/node/node_fault.h"
+#include "proto/route/http_route.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 

@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/sched/internal.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 enum { OUTDATED_KEY = 0, NAMED_NODES_MAX = 3 };
 

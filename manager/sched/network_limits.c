@@ -2,7 +2,7 @@
 #include "manager/sched/internal.h"
 
 #include "base/str.h"
-#include "proto/node_limits.h"
+#include "proto/node/node_limits.h"
 
 /* Returns one of the task's networks whose bridge on the node is full, or NULL. */
 static const Pb__Network *find_full_network(const struct task_group *g, const struct node_info *n)

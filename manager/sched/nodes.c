@@ -4,12 +4,12 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/http_route.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
-#include "proto/sync_state.h"
+#include "proto/network/ports.h"
+#include "proto/route/http_route.h"
+#include "proto/standby/sync_state.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 /* Linux's ephemeral port range, from which Docker also chooses host ports. */
 

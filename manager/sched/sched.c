@@ -20,10 +20,10 @@
 #include "manager/sched/returns.h"
 #include "manager/store/features.h"
 #include "manager/store/reasons.h"
-#include "proto/compose_container.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/placeless.h"
 #include "proto/condition/task.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 

@@ -7,9 +7,9 @@
 #include "manager/sched/internal.h"
 #include "manager/store/anchors.h"
 #include "proto/condition/legacy.h"
+#include "proto/data/volume_group.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 struct binding {
 	const struct sched *sched;

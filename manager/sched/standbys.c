@@ -9,8 +9,8 @@
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
 #include "proto/service_state.h"
-#include "proto/sync_state.h"
-#include "proto/sync_support.h"
+#include "proto/standby/sync_state.h"
+#include "proto/standby/sync_support.h"
 
 /* ---- new volumes ---- */
 

@@ -6,8 +6,8 @@
 #include "manager/scope/limits.h"
 #include "manager/scope/owner.h"
 #include "manager/scope/protection.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 /* Returns the next member into which the change begins a copy, or NULL. *index starts at 0. */
 static const Pb__GroupMember *next_new_copy(const struct store_change *change, size_t *index)

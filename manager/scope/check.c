@@ -7,7 +7,7 @@
 #include "manager/scope/owner.h"
 #include "manager/scope/protection.h"
 #include "proto/container.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 

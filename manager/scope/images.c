@@ -4,9 +4,9 @@
 #include "base/str.h"
 #include "manager/scope/gifts.h"
 #include "proto/container.h"
+#include "proto/image/image_owner.h"
+#include "proto/image/registry_login.h"
 #include "proto/image_name.h"
-#include "proto/image_owner.h"
-#include "proto/registry_login.h"
 
 enum { SHORT_ID_MIN_LEN = 6 }; /* as in the nodes' stores */
 

@@ -9,15 +9,15 @@
 #include "manager/scope/protection.h"
 #include "manager/scope/shared_middlewares.h"
 #include "manager/scope/shared_names.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
+#include "proto/data/project_mount.h"
 #include "proto/grant.h"
-#include "proto/http_route.h"
-#include "proto/log_driver.h"
+#include "proto/image/registry_login.h"
+#include "proto/monitor/log_driver.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
-#include "proto/project_mount.h"
-#include "proto/registry_login.h"
+#include "proto/network/ports.h"
+#include "proto/route/http_route.h"
 
 #include <strings.h>
 

@@ -6,8 +6,8 @@
 #include "manager/scope/event_owners.h"
 #include "manager/store/object_uses.h"
 #include "proto/container.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 
 static char *owner_by_id(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {

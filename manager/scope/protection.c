@@ -5,8 +5,8 @@
 #include "manager/data/companions.h"
 #include "manager/scope/limits.h"
 #include "manager/scope/owner.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <inttypes.h>
 

@@ -3,8 +3,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/scope/owner.h"
-#include "proto/compose_container.h"
 #include "proto/container.h"
+#include "proto/container/compose_container.h"
 #include "proto/msg.h"
 
 static void find_joined_networks(struct outside *o)

@@ -1,7 +1,7 @@
 #include "manager/store/completion.h"
 
 #include "base/mem.h"
-#include "proto/http_route.h"
+#include "proto/route/http_route.h"
 #include "proto/service_state.h"
 
 struct ordered_map store_newest_tasks(const struct store *store, const Pb__Service *s)

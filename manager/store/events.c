@@ -6,9 +6,9 @@
 #include "manager/store/event_attributes.h"
 #include "proto/condition/next_try.h"
 #include "proto/format_version.h"
-#include "proto/http_maintenance.h"
 #include "proto/msg.h"
 #include "proto/msg_diff.h"
+#include "proto/route/http_maintenance.h"
 #include "proto/task_state.h"
 
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 #include "manager/store/held_stacks.h"
 
-#include "proto/cluster_pause.h"
+#include "proto/backup/cluster_pause.h"
 
 void held_stacks_release(struct store_tx *tx, uint64_t stack_id)
 {

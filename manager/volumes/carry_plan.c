@@ -13,10 +13,10 @@
 #include "manager/volumes/carry.h"
 #include "manager/volumes/mounters.h"
 #include "manager/volumes/row.h"
+#include "proto/data/volume_group.h"
 #include "proto/deploy/plan.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 enum { CARRIES_MAX = 200 }; /* in one deploy; the checks of each read all mounts of its services */

@@ -4,8 +4,8 @@
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
-#include "proto/node_fault.h"
-#include "proto/sync_state.h"
+#include "proto/node/node_fault.h"
+#include "proto/standby/sync_state.h"
 
 enum {
 	/* The primary may notice a break this much later than the standby, and serves reads until then. */

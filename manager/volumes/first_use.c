@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/members.h"
-#include "proto/sync_state.h"
+#include "proto/standby/sync_state.h"
 
 bool first_use_matters(const struct store *s)
 {

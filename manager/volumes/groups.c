@@ -9,7 +9,7 @@
 #include "manager/volumes/joint_restore.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/sync.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 struct groups {
 	const struct store *store;

@@ -7,9 +7,9 @@
 #include "manager/data/history.h"
 #include "manager/volumes/row.h"
 #include "manager/volumes/undo_release.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <inttypes.h>
 

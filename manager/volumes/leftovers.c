@@ -6,10 +6,10 @@
 #include "manager/store/features.h"
 #include "manager/volumes/history_view.h"
 #include "manager/volumes/row.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 #include <inttypes.h>
 

@@ -12,9 +12,9 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/two_sets.h"
 #include "proto/container.h"
-#include "proto/held_data.h"
-#include "proto/project_mount.h"
-#include "proto/sync_state.h"
+#include "proto/data/held_data.h"
+#include "proto/data/project_mount.h"
+#include "proto/standby/sync_state.h"
 #include "proto/volume_name.h"
 
 static void strand(Pb__DataItem *item, char *owned_obstacle)

@@ -10,9 +10,9 @@
 #include "manager/volumes/sync.h"
 #include "proto/adopt_record.h"
 #include "proto/container.h"
+#include "proto/data/project_mount.h"
 #include "proto/format_version.h"
-#include "proto/node_fault.h"
-#include "proto/project_mount.h"
+#include "proto/node/node_fault.h"
 #include "proto/task_state.h"
 #include "proto/volume_name.h"
 

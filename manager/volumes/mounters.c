@@ -4,10 +4,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/sched/sched.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -14,7 +14,7 @@
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/sync.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
 
 enum { COPYING_MAX_MS = 48 * 3600 * 1000, CLOSING_MAX_MS = 30 * 60 * 1000 };
 

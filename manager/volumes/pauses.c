@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 #include <inttypes.h>
 

@@ -5,8 +5,8 @@
 #include "manager/data/copies.h"
 #include "manager/data/places.h"
 #include "manager/volumes/requests.h"
-#include "proto/held_data.h"
-#include "proto/project_mount.h"
+#include "proto/data/held_data.h"
+#include "proto/data/project_mount.h"
 
 enum { SLOTS_MAX = 1000 };
 

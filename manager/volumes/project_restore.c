@@ -11,7 +11,7 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_plan.h"
 #include "manager/volumes/restore_scope.h"
-#include "proto/backup_snapshot.h"
+#include "proto/backup/backup_snapshot.h"
 
 struct restore {
 	struct store_tx *tx;

@@ -5,7 +5,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/project_data.h"
-#include "proto/project_standby.h"
+#include "proto/standby/project_standby.h"
 
 /* The groups that have their standby by one project's key. It borrows the rows. */
 struct siblings {

@@ -17,7 +17,7 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/undo_release.h"
-#include "proto/backup_snapshot.h"
+#include "proto/backup/backup_snapshot.h"
 #include "proto/task_state.h"
 
 #include <inttypes.h>

@@ -10,7 +10,7 @@
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
 
 #include <inttypes.h>
 

@@ -9,8 +9,8 @@
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/sync.h"
-#include "proto/backup_command.h"
-#include "proto/backup_rules.h"
+#include "proto/backup/backup_command.h"
+#include "proto/backup/backup_rules.h"
 #include "proto/format_features.h"
 #include "proto/format_version.h"
 

@@ -13,9 +13,9 @@
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/sync.h"
 #include "proto/condition/legacy.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 #include "proto/service_state.h"
-#include "proto/sync_state.h"
+#include "proto/standby/sync_state.h"
 
 enum { DISCARDED_MAX = 64, BACKUP_RETRY_MS = 10 * 60 * 1000 };
 

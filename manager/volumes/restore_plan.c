@@ -6,8 +6,8 @@
 #include "manager/volumes/awaited.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/restore_scope.h"
-#include "proto/backup_snapshot.h"
-#include "proto/project_mount.h"
+#include "proto/backup/backup_snapshot.h"
+#include "proto/data/project_mount.h"
 #include "proto/volume_name.h"
 
 enum { PIECES_MAX = 1024, SNAPSHOT_ID_LEN = 64 };

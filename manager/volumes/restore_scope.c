@@ -6,7 +6,7 @@
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_data.h"
 #include "proto/container.h"
-#include "proto/project_mount.h"
+#include "proto/data/project_mount.h"
 
 /* Adds the stack to a string vector, unless it is there. Services in no stack count as one owner. */
 static void add_owner(char ***owners, const char *stack)

@@ -5,7 +5,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/project_data.h"
-#include "proto/backup_retention.h"
+#include "proto/backup/backup_retention.h"
 
 /* Data that a project has left behind keeps its last policy, which no longer speaks for the project. */
 static bool is_policy_of_project(const struct store_tx *tx, const Pb__VolumePolicy *p)

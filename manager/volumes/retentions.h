@@ -1,4 +1,4 @@
-/** Collects the present backup policies, by which an agent removes snapshots (proto/backup_retention.h). */
+/** Collects the present backup policies, by which an agent removes snapshots (proto/backup/backup_retention.h). */
 #pragma once
 
 #include "manager/volumes/members.h"

@@ -9,10 +9,10 @@
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/row.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 
 /* ---- where the data is ---- */
 

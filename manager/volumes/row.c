@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/events.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 #include <stdarg.h>
 #include <stdio.h>

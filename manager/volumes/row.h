@@ -2,8 +2,8 @@
 #pragma once
 
 #include "manager/store/tx.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 
 /** Returns a copy to edit and to pass to row_save, or NULL if there is no such group. */
 Pb__VolumeGroup *row_load(const struct store_tx *tx, uint64_t id);

@@ -11,11 +11,11 @@
 #include "manager/volumes/pauses.h"
 #include "manager/volumes/project_standby.h"
 #include "manager/volumes/sync_status.h"
+#include "proto/backup/kept_schedule.h"
 #include "proto/condition/sentences.h"
 #include "proto/condition/task.h"
-#include "proto/held_data.h"
-#include "proto/kept_schedule.h"
-#include "proto/sync_state.h"
+#include "proto/data/held_data.h"
+#include "proto/standby/sync_state.h"
 
 enum { BACKUP_MARGIN_MS = 3600 * 1000, STANDBY_MARGIN_MS = 30 * 1000, STANDBY_PERIODS = 3 };
 

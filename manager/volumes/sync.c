@@ -4,10 +4,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/volumes/members.h"
+#include "proto/data/held_data.h"
 #include "proto/format_version.h"
-#include "proto/held_data.h"
-#include "proto/sync_state.h"
-#include "proto/sync_support.h"
+#include "proto/standby/sync_state.h"
+#include "proto/standby/sync_support.h"
 
 enum { TEXT_MAX_BYTES = 400 };
 

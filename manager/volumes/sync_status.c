@@ -6,8 +6,8 @@
 #include "manager/volumes/members.h"
 #include "manager/volumes/sync.h"
 #include "proto/local_data.h"
-#include "proto/node_fault.h"
-#include "proto/sync_state.h"
+#include "proto/node/node_fault.h"
+#include "proto/standby/sync_state.h"
 
 #include <sys/param.h>
 

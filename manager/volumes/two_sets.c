@@ -6,9 +6,9 @@
 #include "manager/data/places.h"
 #include "manager/volumes/carry_plan.h"
 #include "proto/condition/problems.h"
+#include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 #include <inttypes.h>

@@ -6,7 +6,7 @@
 #include "manager/volumes/project_standby.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
-#include "proto/node_fault.h"
+#include "proto/node/node_fault.h"
 
 #include <sys/param.h>
 

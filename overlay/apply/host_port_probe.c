@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "overlay/kernel/listeners.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 #include "overlay/apply/nat_flows.h"
 
 #include "base/mem.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "overlay/model/sticky.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 
 #include "base/ordered_map.h"
 #include "overlay/gate/gate.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 /* Maps a published port to a target port in the tasks. */
 struct gate_port_mapping {

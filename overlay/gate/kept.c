@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <stdio.h>
 

@@ -3,9 +3,9 @@
 #include "base/cidr.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/ports.h"
-#include "proto/proxy_source.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
+#include "proto/network/ports.h"
+#include "proto/route/proxy_source.h"
 
 #include <stdio.h>
 

@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "overlay/kernel/own_ipv6.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "proto/probe.h"
 
 #include <arpa/inet.h>

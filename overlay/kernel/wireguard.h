@@ -9,7 +9,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "overlay/model/plan.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 enum {
 	WIREGUARD_KEY_LEN = 44, /* base64 characters */

@@ -2,7 +2,7 @@
 
 #include "base/buf.h"
 #include "base/str.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <stdio.h>
 

@@ -23,7 +23,7 @@
 
 #include "base/cidr.h"
 #include "base/mem.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/model/plan.h"
-#include "proto/proxy_source.h"
+#include "proto/route/proxy_source.h"
 
 struct translation {
 	uint32_t wanted, installed; /* egress addresses, or 0 */

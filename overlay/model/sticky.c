@@ -1,7 +1,7 @@
 #include "overlay/model/sticky.h"
 
 #include "base/mem.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 enum { N_ADDRESSES = 0x10000 - STICKY_FIRST_OFFSET };
 

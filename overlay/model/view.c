@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
-#include "proto/network_encryption.h"
+#include "proto/network/network_encryption.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -3,10 +3,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/cluster.h"
-#include "proto/container_options.h"
-#include "proto/http_route.h"
-#include "proto/http_status.h"
-#include "proto/project_mount.h"
+#include "proto/container/container_options.h"
+#include "proto/data/project_mount.h"
+#include "proto/route/http_route.h"
+#include "proto/route/http_status.h"
 #include "proto/service_state.h"
 
 #include <stdlib.h>

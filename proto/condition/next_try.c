@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/condition/task.h"
-#include "proto/volume_group.h"
+#include "proto/data/volume_group.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -2,13 +2,13 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/backup_command.h"
+#include "proto/backup/backup_command.h"
+#include "proto/container/secret_env.h"
 #include "proto/deploy/optional_settings.h"
 #include "proto/deploy/rules.h"
 #include "proto/format_features.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
-#include "proto/secret_env.h"
+#include "proto/network/ports.h"
 #include "proto/service_state.h"
 
 /* A manager of an earlier release would serve the route without these. */

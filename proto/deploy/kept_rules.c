@@ -3,14 +3,14 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/anonymous_volumes.h"
-#include "proto/compose_container.h"
 #include "proto/compose_rules.h"
+#include "proto/container/compose_container.h"
+#include "proto/container/restart_label.h"
+#include "proto/data/anonymous_volumes.h"
 #include "proto/deploy/rules.h"
 #include "proto/expand.h"
 #include "proto/format_features.h"
 #include "proto/msg.h"
-#include "proto/restart_label.h"
 #include "proto/stack_index.h"
 
 #define EFFECTS_OF_SWITCH                                                                        \

@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
 #include "proto/format_features.h"
 #include "proto/msg.h"
 

@@ -3,8 +3,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
-#include "proto/pin.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
+#include "proto/node/pin.h"
 
 bool host_ip_is_wildcard(const char *host_ip)
 {

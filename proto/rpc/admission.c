@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/listen.h"
 #include "base/str.h"
-#include "proto/operator.h"
+#include "proto/operator/operator.h"
 #include "proto/rpc/internal.h"
 
 #include <stdio.h>

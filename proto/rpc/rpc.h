@@ -14,7 +14,7 @@
 #pragma once
 
 #include "base/error.h"
-#include "proto/role.h"
+#include "proto/operator/role.h"
 
 #include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>

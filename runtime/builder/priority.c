@@ -3,7 +3,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
 #include "runtime/container/driver.h"
 #include "runtime/container/limits.h"
 

@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
 
 #include <dirent.h>
 #include <sys/stat.h>

@@ -2,7 +2,7 @@
 
 #include "base/fs.h"
 #include "base/str.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

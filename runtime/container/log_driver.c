@@ -6,9 +6,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/container.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
 #include "proto/expand.h"
-#include "proto/log_driver.h"
+#include "proto/monitor/log_driver.h"
 #include "proto/msg.h"
 
 #include <netdb.h>

@@ -17,7 +17,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/container_options.h"
+#include "proto/container/container_options.h"
 #include "proto/msg.h"
 #include "runtime/container/crun.h"
 #include "runtime/container/driver.h"

@@ -3,7 +3,7 @@
 #include "base/json_shape.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/device_request.h"
+#include "proto/container/device_request.h"
 
 #include <yaml.h>
 

@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/system_ca.h"
-#include "proto/registry_login.h"
+#include "proto/image/registry_login.h"
 #include "runtime/image/manifest.h"
 #include "runtime/image/registry_helper.h"
 

@@ -34,7 +34,7 @@ struct img_registry;
 /**
  * Creates a client for the repository in `ref`. Both `registries` and the optional `cancel` flag
  * must outlive the client. If `auth` is not NULL, it overrides the credentials in `registries`.
- * It may hold several logins (proto/registry_login.h).
+ * It may hold several logins (proto/image/registry_login.h).
  */
 struct img_registry *img_registry_new(const struct img_ref *ref,
 				      const struct img_registry_config *registries,

@@ -6,7 +6,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/registry_login.h"
+#include "proto/image/registry_login.h"
 #include "runtime/image/registry_helper.h"
 #include "runtime/image/registry_internal.h"
 

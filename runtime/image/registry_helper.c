@@ -2,8 +2,8 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/credential_helper.h"
-#include "proto/registry_login.h"
+#include "proto/image/credential_helper.h"
+#include "proto/image/registry_login.h"
 
 #include <fnmatch.h>
 

@@ -5,7 +5,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/access.h"
+#include "proto/data/access.h"
 #include "proto/msg.h"
 
 #include <dirent.h>

@@ -7,9 +7,9 @@
  */
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/backup_tags.h"
+#include "proto/backup/backup_tags.h"
+#include "proto/backup/restore_table.h"
 #include "proto/msg.h"
-#include "proto/restore_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 

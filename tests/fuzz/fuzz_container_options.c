@@ -4,10 +4,10 @@
 // mutations: 8000
 /* Fuzzes seccomp profiles, tmpfs options, device rules, device names and lists of CPUs. */
 #include "base/mem.h"
-#include "proto/container_options.h"
-#include "proto/device_request.h"
+#include "proto/container/container_options.h"
+#include "proto/container/device_request.h"
+#include "proto/container/seccomp_profile.h"
 #include "proto/msg.h"
-#include "proto/seccomp_profile.h"
 
 #include <string.h>
 

@@ -11,11 +11,11 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/http/site.h"
-#include "proto/http_auth.h"
-#include "proto/http_cookie.h"
-#include "proto/http_log.h"
-#include "proto/http_route.h"
 #include "proto/msg.h"
+#include "proto/route/http_auth.h"
+#include "proto/route/http_cookie.h"
+#include "proto/route/http_log.h"
+#include "proto/route/http_route.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 

@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/dotenv.h"
 #include "base/mem.h"
-#include "proto/secret_env.h"
+#include "proto/container/secret_env.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

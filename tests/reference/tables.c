@@ -5,7 +5,7 @@
 #include "cli/compose/schema.h"
 #include "cli/daily.h"
 #include "proto/condition/problems.h"
-#include "proto/problem.h"
+#include "proto/monitor/problem.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
-#include "proto/anonymous_volumes.h"
+#include "proto/data/anonymous_volumes.h"
 #include "proto/format_version.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"

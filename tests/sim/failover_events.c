@@ -1,5 +1,5 @@
 /* The faults, and the commands of operators, in failover_sim. */
-#include "proto/sync_state.h"
+#include "proto/standby/sync_state.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/failover.h"
 

@@ -1,6 +1,6 @@
 /* A model of a node's host, its tasks, and its session with the managers. */
 #include "manager/volumes/requests.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
 #include "tests/lib/assignments.h"
 #include "tests/sim/failover.h"
 

@@ -2,7 +2,7 @@
 #include "tests/sim/risk_sim.h"
 
 #include "base/str.h"
-#include "proto/project_mount.h"
+#include "proto/data/project_mount.h"
 
 static const char *const paths[MOUNTS_MAX] = {"db/data", "db", "files"};
 

@@ -3,9 +3,9 @@
 
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "proto/anonymous_volumes.h"
+#include "proto/data/anonymous_volumes.h"
+#include "proto/data/volume_group.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 #include "proto/volume_name.h"
 
 #include <sys/param.h>

@@ -5,9 +5,9 @@
 #include "manager/control/scoped_writes.h"
 #include "manager/data/copies.h"
 #include "manager/overview/overview.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_version.h"
 #include "proto/task_state.h"
-#include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/sim_seeds.h"
 

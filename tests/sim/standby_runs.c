@@ -3,7 +3,7 @@
  * The sources are read at one moment, because project_sim.c has checked how they freeze for that.
  */
 #include "agent/volume/ballot.h"
-#include "proto/project_standby.h"
+#include "proto/standby/project_standby.h"
 #include "tests/sim/project_sim.h"
 
 enum part_state { ABSENT, RECEIVING, DECIDING, WAITING };

@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/sim_seeds.h"

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "manager/data/left_behind.h"
+#include "proto/data/held_data.h"
 #include "proto/deploy/risk.h"
-#include "proto/held_data.h"
 #include "tests/unit/data_fixture.h"
 
 #define COMPOSE "replicas: 1 labels { key: \"swarm.rules\" value: compose }"

@@ -3,12 +3,12 @@
 /* Tests what a project's snapshots say about themselves, which ones a restore takes, and which stay. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/backup_command.h"
-#include "proto/backup_retention.h"
-#include "proto/backup_snapshot.h"
-#include "proto/backup_tags.h"
+#include "proto/backup/backup_command.h"
+#include "proto/backup/backup_retention.h"
+#include "proto/backup/backup_snapshot.h"
+#include "proto/backup/backup_tags.h"
+#include "proto/backup/restore_table.h"
 #include "proto/msg.h"
-#include "proto/restore_table.h"
 #include "tests/lib/msg_text.h"
 
 #include <setjmp.h>

@@ -8,8 +8,8 @@
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/status.h"
 #include "proto/container.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_features.h"
-#include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 

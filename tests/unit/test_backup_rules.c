@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "base/str.h"
-#include "proto/backup_retention.h"
-#include "proto/backup_rules.h"
+#include "proto/backup/backup_retention.h"
+#include "proto/backup/backup_rules.h"
 #include "proto/msg.h"
 
 #include <setjmp.h>

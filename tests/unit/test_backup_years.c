@@ -6,10 +6,10 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "base/str.h"
-#include "proto/backup_retention.h"
-#include "proto/backup_tags.h"
+#include "proto/backup/backup_retention.h"
+#include "proto/backup/backup_tags.h"
+#include "proto/backup/restore_table.h"
 #include "proto/msg.h"
-#include "proto/restore_table.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

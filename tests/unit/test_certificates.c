@@ -5,8 +5,8 @@
 #include "manager/certs/policy.h"
 #include "manager/certs/requests.h"
 #include "manager/issuer/uacme.h"
-#include "proto/http_route.h"
 #include "proto/pki/x509.h"
+#include "proto/route/http_route.h"
 #include "tests/unit/control_fixture.h"
 
 #include <openssl/pem.h>

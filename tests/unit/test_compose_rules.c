@@ -4,10 +4,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/text.h"
-#include "proto/compose_container.h"
 #include "proto/compose_rules.h"
+#include "proto/container/compose_container.h"
+#include "proto/container/restart_label.h"
 #include "proto/msg.h"
-#include "proto/restart_label.h"
 #include "tests/lib/compose_fixture.h"
 
 #include <setjmp.h>

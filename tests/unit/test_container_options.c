@@ -1,9 +1,9 @@
 // links: container
 // with: lib/msg_text.c
 /* Tests seccomp profiles, and the limits that the agent writes. Plain files stand in for cgroups. */
+#include "proto/container/seccomp_profile.h"
 #include "proto/grant.h"
 #include "proto/msg.h"
-#include "proto/seccomp_profile.h"
 #include "runtime/container/limits.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/json_file_fixture.h"

@@ -7,9 +7,9 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/held_data.h"
+#include "proto/data/held_data.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

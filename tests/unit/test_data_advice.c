@@ -5,8 +5,8 @@
 #include "manager/data/history.h"
 #include "manager/volumes/listing.h"
 #include "manager/volumes/requests.h"
+#include "proto/data/volume_group.h"
 #include "proto/deploy/risk.h"
-#include "proto/volume_group.h"
 #include "tests/unit/data_fixture.h"
 
 #define DB_WITH(image, volume)                                                        \

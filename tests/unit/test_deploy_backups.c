@@ -9,9 +9,9 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/retentions.h"
 #include "manager/volumes/saved_points.h"
-#include "proto/backup_retention.h"
+#include "proto/backup/backup_retention.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_features.h"
-#include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 

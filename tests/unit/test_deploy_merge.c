@@ -3,8 +3,8 @@
 /* What a deploy makes of the files, for each intent, deployed state and set of rules. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/compose_container.h"
 #include "proto/compose_rules.h"
+#include "proto/container/compose_container.h"
 #include "proto/deploy/fit.h"
 #include "proto/deploy/merge.h"
 #include "proto/deploy/port_scope.h"

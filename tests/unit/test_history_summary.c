@@ -5,7 +5,7 @@
 #include "manager/history/marks.h"
 #include "manager/history/summary.h"
 #include "manager/store/tx.h"
-#include "proto/history_figures.h"
+#include "proto/monitor/history_figures.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 

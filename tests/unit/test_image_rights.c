@@ -7,10 +7,10 @@
 #include "manager/scope/images.h"
 #include "manager/store/tx.h"
 #include "proto/control.pb-c.h"
+#include "proto/data/project_mount.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"
 #include "proto/project.pb-c.h"
-#include "proto/project_mount.h"
 #include "tests/lib/msg_text.h"
 
 #include <setjmp.h>

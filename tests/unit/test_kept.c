@@ -1,9 +1,9 @@
 // links: proto
-/* Tests proto/kept_parts.h and proto/kept_schedule.h. */
+/* Tests proto/backup/kept_parts.h and proto/backup/kept_schedule.h. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/kept_parts.h"
-#include "proto/kept_schedule.h"
+#include "proto/backup/kept_parts.h"
+#include "proto/backup/kept_schedule.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 /* The managers keep Compose's rules for callers that can't say which rules they want. */
 #include "base/id.h"
-#include "proto/anonymous_volumes.h"
 #include "proto/compose_rules.h"
+#include "proto/data/anonymous_volumes.h"
 #include "proto/service_state.h"
 #include "tests/unit/scope_fixture.h"
 

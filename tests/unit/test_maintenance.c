@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 /* Tests when a site shows the maintenance page. The project shop has web, with a route, and db, with data. */
 #include "manager/data/copies.h"
-#include "proto/held_data.h"
-#include "proto/http_maintenance.h"
+#include "proto/data/held_data.h"
+#include "proto/route/http_maintenance.h"
 #include "tests/unit/scope_fixture.h"
 
 #define ROUTES                                \

@@ -8,7 +8,7 @@
 #include "overlay/apply/nat_flows.h"
 #include "overlay/gate/kept.h"
 #include "proto/msg.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -18,10 +18,10 @@
 #include "proto/adopt_record.h"
 #include "proto/condition/problems.h"
 #include "proto/container.h"
+#include "proto/data/held_data.h"
 #include "proto/format_version.h"
-#include "proto/held_data.h"
-#include "proto/http_maintenance.h"
-#include "proto/http_route.h"
+#include "proto/route/http_maintenance.h"
+#include "proto/route/http_route.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 

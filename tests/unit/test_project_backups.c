@@ -6,8 +6,8 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
 #include "proto/container.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_version.h"
-#include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 

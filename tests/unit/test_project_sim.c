@@ -18,8 +18,8 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "base/str.h"
+#include "proto/data/project_mount.h"
 #include "proto/msg.h"
-#include "proto/project_mount.h"
 #include "runtime/project/pack.h"
 #include "tests/lib/sanitizer.h"
 

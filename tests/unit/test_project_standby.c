@@ -5,8 +5,8 @@
 #include "manager/data/copies.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_version.h"
-#include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 

@@ -6,10 +6,10 @@
 #include "manager/leader/pause.h"
 #include "manager/store/held_stacks.h"
 #include "manager/volumes/status.h"
-#include "proto/cluster_pause.h"
+#include "proto/backup/cluster_pause.h"
+#include "proto/data/held_data.h"
 #include "proto/deploy/risk.h"
-#include "proto/entry.h"
-#include "proto/held_data.h"
+#include "proto/route/entry.h"
 #include "tests/unit/data_fixture.h"
 
 #define ANYWHERE(name, mounts) SERVICE_WITH(name, "replicas: 1", "", mounts)

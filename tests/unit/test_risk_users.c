@@ -1,7 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests when another user is a risk to a service's data. integration/risks.sh follows the advice. */
-#include "proto/access.h"
+#include "proto/data/access.h"
 #include "tests/unit/risk_fixture.h"
 
 #define ROOT              "is_resolved: true gids: 0"

@@ -2,7 +2,7 @@
 /* Tests sw_run and the client of credential helpers, with children that misbehave. */
 #include "base/run.h"
 #include "base/str.h"
-#include "proto/credential_helper.h"
+#include "proto/image/credential_helper.h"
 
 #include <setjmp.h>
 #include <signal.h>

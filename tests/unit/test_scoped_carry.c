@@ -3,8 +3,8 @@
 /* Tests that a context for one project can carry that project's data, and no other. */
 #include "manager/scope/gifts.h"
 #include "proto/container.h"
+#include "proto/data/project_mount.h"
 #include "proto/methods.h"
-#include "proto/project_mount.h"
 #include "tests/unit/data_fixture.h"
 
 #define OWN_VOLUME(name) "volumes { name: " name " labels { key: " STACK_LABEL " value: shop } } "

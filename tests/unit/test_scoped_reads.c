@@ -13,11 +13,11 @@
 #include "manager/scope/event_owners.h"
 #include "manager/store/events.h"
 #include "proto/container.h"
+#include "proto/data/project_mount.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
-#include "proto/project_mount.h"
 #include "tests/lib/canned.h"
 #include "tests/lib/msg_text.h"
 

@@ -1,7 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests that a service with a container_name gets no second replica that writes to its data. */
-#include "proto/compose_container.h"
+#include "proto/container/compose_container.h"
 #include "tests/unit/data_fixture.h"
 
 #define NAMED(replicas) \

@@ -1,7 +1,7 @@
 // links: proto
 // with: lib/msg_text.c
-/* Tests which variables a secret gives, and which secrets are refused (proto/secret_env.h). */
-#include "proto/secret_env.h"
+/* Tests which variables a secret gives, and which secrets are refused (proto/container/secret_env.h). */
+#include "proto/container/secret_env.h"
 
 #include "base/buf.h"
 #include "base/mem.h"

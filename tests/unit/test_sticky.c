@@ -2,7 +2,7 @@
 /* Tests that the proxy and the gate agree on the addresses of a sticky service's tasks. */
 #include "agent/http/route_map.h"
 #include "base/str.h"
-#include "proto/ports.h"
+#include "proto/network/ports.h"
 #include "tests/unit/gate_fixture.h"
 
 static void put_route(struct gate_fixture *g, bool is_sticky)

@@ -6,7 +6,7 @@
 #include "manager/volumes/sync.h"
 #include "manager/volumes/sync_status.h"
 #include "proto/format_version.h"
-#include "proto/sync_state.h"
+#include "proto/standby/sync_state.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 

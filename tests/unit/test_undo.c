@@ -8,10 +8,10 @@
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "proto/container.h"
+#include "proto/data/held_data.h"
+#include "proto/data/volume_group.h"
 #include "proto/format_version.h"
-#include "proto/held_data.h"
 #include "proto/service_state.h"
-#include "proto/volume_group.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 

@@ -1,4 +1,4 @@
-// Reads the proxies' access log (proto/http_log.h), as a source for the logs pane.
+// Reads the proxies' access log (proto/route/http_log.h), as a source for the logs pane.
 import { call } from './cluster.js';
 import { base64ToText, formatBytes, formatNumber, shellQuote } from './text.js';
 

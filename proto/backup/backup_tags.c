@@ -1,0 +1,189 @@
+#include "proto/backup/backup_tags.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "proto/backup/backup_command.h"
+#include "proto/backup/backup_history.h"
+#include "proto/data/volume_group.h"
+#include "proto/msg.h"
+
+#include <inttypes.h>
+
+/* A later release may add fields at the end. */
+enum { ITEM_KEY, ITEM_SERIES, ITEM_SERVICE, ITEM_SLOT, ITEM_PATH, ITEM_NODE, ITEM_TARGET, N_ITEM };
+enum { ITEM_IMAGE = N_ITEM, ITEM_CONTINUED, ITEM_FAILURE }; /* since release 0.6 */
+enum { POINT_RELEASE, POINT_GENERATION, POINT_COMMIT, N_POINT };
+
+/* ---- writing ---- */
+
+static void add_tag(char ***tags, char *owned_tag)
+{
+	*tags = sw_strv_add(*tags, owned_tag);
+	free(owned_tag);
+}
+
+static char *format_item(const char *word, const Pb__BackupItem *item)
+{
+	sw_autofree char *key = member_key(item->name);
+	sw_autofree char *service = key_encode(item->service), *path = key_encode(item->path);
+	sw_autofree char *node = key_encode(item->node), *target = key_encode(item->target);
+	sw_autofree char *image = key_encode(item->image);
+	sw_autofree char *failure = key_encode(item->command_failure);
+	const char *continued = item->is_continued ? "continued" : "";
+	sw_autofree char *rest =
+		*failure != 0 ? sw_asprintf(":%s:%s", continued, failure)
+			      : sw_asprintf("%s%s", *continued != 0 ? ":" : "", continued);
+
+	return sw_asprintf("%s=%s:%" PRIu64 ":%s:%u:%s:%s:%s:%s%s", word, key, item->series,
+			   service, item->slot, path, node, target, image, rest);
+}
+
+static void add_point(char ***tags, const Pb__ProjectPoint *point)
+{
+	sw_autofree char *release = key_encode(point->release), *commit = key_encode(point->commit);
+
+	add_tag(tags, sw_asprintf("whole=%s:%" PRIu64 ":%s", release, point->generation, commit));
+	if (point->is_apart)
+		*tags = sw_strv_add(*tags, "apart");
+	for (size_t i = 0; i < point->n_absent; i++)
+		add_tag(tags, format_item("absent", point->absent[i]));
+	/* Release 0.5 ignores these. As `absent`, they would make it pass over every new backup. */
+	for (size_t i = 0; i < point->n_unsaved; i++) {
+		bool is_as_sent = point->unsaved[i]->state == PB__MOUNT_STATE__MOUNT_AS_SENT;
+
+		add_tag(tags, format_item(is_as_sent ? "sent" : "left-out", point->unsaved[i]));
+	}
+}
+
+char **backup_tags_write(const Pb__BackupSnapshot *s, int64_t rank)
+{
+	sw_autofree char *project = key_encode(s->project);
+	char **tags = NULL;
+
+	add_tag(&tags, sw_asprintf("instant=%" PRId64, s->time_ms));
+	add_tag(&tags, sw_asprintf("rank=%" PRId64, rank));
+	if (s->is_scheduled)
+		tags = sw_strv_add(tags, "scheduled");
+	if (s->is_extra)
+		tags = sw_strv_add(tags, "extra");
+	if (*project != 0)
+		add_tag(&tags, sw_asprintf("project=%s", project));
+	for (size_t i = 0; i < s->n_members; i++) {
+		sw_autofree char *key = member_key(s->members[i]);
+
+		add_tag(&tags, sw_asprintf("volume=%s", key));
+	}
+	for (size_t i = 0; i < s->n_items; i++)
+		add_tag(&tags, format_item("item", s->items[i]));
+	if (s->point != NULL)
+		add_point(&tags, s->point);
+	return tags;
+}
+
+/* ---- reading ---- */
+
+static void set_decoded(char **field, const char *key)
+{
+	sw_autofree char *text = key_decode(key);
+
+	msg_set_str(field, text);
+}
+
+/* Returns NULL if the text is malformed. */
+static Pb__BackupItem *parse_item(const char *text)
+{
+	sw_autostrv char **fields = sw_strv_split(text, ':');
+	uint64_t series, slot;
+
+	if (sw_strv_len(fields) < N_ITEM || *fields[ITEM_KEY] == 0 ||
+	    !sw_parse_u64(fields[ITEM_SERIES], UINT64_MAX, &series) ||
+	    !sw_parse_u64(fields[ITEM_SLOT], UINT32_MAX, &slot))
+		return NULL;
+	Pb__BackupItem *item = msg_new(&pb__backup_item__descriptor);
+
+	item->name = member_of_key(fields[ITEM_KEY]);
+	item->series = series;
+	item->slot = (uint32_t)slot;
+	set_decoded(&item->service, fields[ITEM_SERVICE]);
+	set_decoded(&item->path, fields[ITEM_PATH]);
+	set_decoded(&item->node, fields[ITEM_NODE]);
+	set_decoded(&item->target, fields[ITEM_TARGET]);
+	if (sw_strv_len(fields) > ITEM_IMAGE)
+		set_decoded(&item->image, fields[ITEM_IMAGE]);
+	if (sw_strv_len(fields) > ITEM_CONTINUED)
+		item->is_continued = sw_streq(fields[ITEM_CONTINUED], "continued");
+	if (sw_strv_len(fields) > ITEM_FAILURE) {
+		sw_autofree char *failure = key_decode(fields[ITEM_FAILURE]);
+
+		item->command_failure = backup_command_clean_failure(failure);
+	}
+	return item;
+}
+
+static void add_item(const char *text, Pb__BackupItem ***items, size_t *n_items)
+{
+	Pb__BackupItem *item = parse_item(text);
+
+	if (item != NULL)
+		msg_add(items, n_items, item);
+}
+
+static Pb__ProjectPoint *need_point(Pb__BackupSnapshot *s)
+{
+	if (s->point == NULL)
+		s->point = msg_new(&pb__project_point__descriptor);
+	return s->point;
+}
+
+static void add_unsaved(const char *text, Pb__MountState state, Pb__BackupSnapshot *s)
+{
+	Pb__BackupItem *item = parse_item(text);
+
+	if (item == NULL)
+		return;
+	Pb__ProjectPoint *point = need_point(s);
+
+	item->state = state;
+	msg_add(&point->unsaved, &point->n_unsaved, item);
+}
+
+static void read_point(const char *text, Pb__ProjectPoint *point)
+{
+	sw_autostrv char **fields = sw_strv_split(text, ':');
+
+	if (sw_strv_len(fields) < N_POINT)
+		return;
+	set_decoded(&point->release, fields[POINT_RELEASE]);
+	(void)sw_parse_u64(fields[POINT_GENERATION], UINT64_MAX, &point->generation);
+	set_decoded(&point->commit, fields[POINT_COMMIT]);
+}
+
+void backup_tags_read(const char *tag, Pb__BackupSnapshot *s, int64_t *rank)
+{
+	const char *value;
+
+	if (sw_streq(tag, "scheduled"))
+		s->is_scheduled = true;
+	else if (sw_streq(tag, "extra"))
+		s->is_extra = true;
+	else if (sw_streq(tag, "apart"))
+		need_point(s)->is_apart = true;
+	else if ((value = sw_skip_prefix(tag, "instant=")) != NULL)
+		(void)sw_parse_i64(value, 0, BACKUP_DATE_MAX_MS, &s->time_ms);
+	else if ((value = sw_skip_prefix(tag, "rank=")) != NULL)
+		(void)sw_parse_i64(value, 0, 2 * BACKUP_DATE_MAX_MS, rank);
+	else if (!sw_is_empty(value = sw_skip_prefix(tag, "volume=")))
+		msg_add(&s->members, &s->n_members, member_of_key(value));
+	else if ((value = sw_skip_prefix(tag, "project=")) != NULL)
+		set_decoded(&s->project, value);
+	else if ((value = sw_skip_prefix(tag, "item=")) != NULL)
+		add_item(value, &s->items, &s->n_items);
+	else if ((value = sw_skip_prefix(tag, "whole=")) != NULL)
+		read_point(value, need_point(s));
+	else if ((value = sw_skip_prefix(tag, "absent=")) != NULL)
+		add_item(value, &need_point(s)->absent, &need_point(s)->n_absent);
+	else if ((value = sw_skip_prefix(tag, "sent=")) != NULL)
+		add_unsaved(value, PB__MOUNT_STATE__MOUNT_AS_SENT, s);
+	else if ((value = sw_skip_prefix(tag, "left-out=")) != NULL)
+		add_unsaved(value, PB__MOUNT_STATE__MOUNT_LEFT_OUT, s);
+}
