@@ -5,7 +5,7 @@
  * The X-macro tables below add what a .proto file can't say about the Control service. Each row has
  * the form X(MethodName, method_name, routing, callers). `routing` says whether the call goes to
  * the leader, and whether it may be retried. `callers` says who may make it. A new method is FOR_FULL
- * until its handler limits what the others see and do (manager/control/rights.h).
+ * until its handler limits what the others see and do (manager/control/operator/rights.h).
  */
 #pragma once
 

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "manager/control/rights.h"
+#include "manager/control/operator/rights.h"
 
 /** Whether the request names an object that exists, and belongs to none of the caller's projects. */
 bool request_names_foreign_object(const struct rights *r, const char *method,

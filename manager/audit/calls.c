@@ -3,7 +3,7 @@
 #include "base/id.h"
 #include "base/str.h"
 #include "manager/audit/attempts.h"
-#include "manager/control/rights.h"
+#include "manager/control/operator/rights.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"

@@ -6,7 +6,7 @@
 
 #include "base/cidr.h"
 #include "base/str.h"
-#include "manager/control/entry_settings.h"
+#include "manager/control/route/entry_settings.h"
 #include "manager/leader/pause.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"

@@ -6,8 +6,8 @@
 
 #include "base/id.h"
 #include "base/mem.h"
-#include "manager/control/image_checker.h"
-#include "manager/control/kept.h"
+#include "manager/control/backup/kept.h"
+#include "manager/control/image/image_checker.h"
 
 static void control_on_store_change(void *arg, const struct store_change *change, uint64_t index)
 {

@@ -7,7 +7,7 @@
 #include "manager/control/internal.h"
 
 #include "base/path.h"
-#include "manager/control/project_record.h"
+#include "manager/control/data/project_record.h"
 #include "proto/container/secret_env.h"
 #include "proto/msg.h"
 #include "proto/msg_merge.h"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "manager/control/internal.h"
-#include "manager/control/rights.h"
+#include "manager/control/operator/rights.h"
 
 /** Fills in an empty reply. Fails with SW_ENOTFOUND if `ref` names nothing that the caller may see. */
 int explain_ref(struct control *c, const struct rights *rights, const char *ref,

@@ -6,7 +6,7 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
-#include "manager/control/releases.h"
+#include "manager/control/backup/releases.h"
 #include "manager/data/history.h"
 #include "manager/store/completion.h"
 #include "manager/store/features.h"

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/image_tags.h"
+#include "manager/control/image/image_tags.h"
 #include "proto/msg.h"
 
 struct assignment {

@@ -1,7 +1,7 @@
 /* Turns the rows of proto/methods.h into the tables that a manager serves. */
 #include "manager/control/internal.h"
 
-#include "manager/control/rights.h"
+#include "manager/control/operator/rights.h"
 #include "proto/adopt.pb-c.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/http_answers.h"
+#include "manager/control/route/http_answers.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
 #include "proto/network/ports.h"

@@ -7,7 +7,7 @@
 #include "manager/overview/overview.h"
 #include "base/account.h"
 #include "manager/control/internal.h"
-#include "manager/control/rights.h"
+#include "manager/control/operator/rights.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 

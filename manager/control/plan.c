@@ -3,9 +3,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/compose_labels.h"
-#include "manager/control/plan_details.h"
-#include "manager/control/spec_changes.h"
+#include "manager/control/deploy/compose_labels.h"
+#include "manager/control/deploy/plan_details.h"
+#include "manager/control/deploy/spec_changes.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
 

@@ -1,7 +1,7 @@
 /** Makes the plan of a deploy from its transaction, for a dry run and a real deploy alike. */
 #pragma once
 
-#include "manager/control/deployment.h"
+#include "manager/control/deploy/deployment.h"
 
 /**
  * Fills in the reply's `plan`, and from that its lists `created`, `updated`, `removed` and `started`.

@@ -7,7 +7,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/visible.h"
+#include "manager/control/operator/visible.h"
 #include "manager/leader/upgrade.h"
 #include "manager/store/selection.h"
 #include "proto/container.h"

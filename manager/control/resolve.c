@@ -11,9 +11,9 @@
 
 #include "base/clock.h"
 #include "base/str.h"
-#include "manager/control/image_facts.h"
-#include "manager/control/image_tags.h"
-#include "manager/control/rights.h"
+#include "manager/control/image/image_facts.h"
+#include "manager/control/image/image_tags.h"
+#include "manager/control/operator/rights.h"
 #include "manager/scope/images.h"
 #include "proto/image/registry_login.h"
 #include "proto/image_name.h"

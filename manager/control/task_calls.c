@@ -8,7 +8,7 @@
 
 #include "base/id.h"
 #include "base/str.h"
-#include "manager/control/image_rights.h"
+#include "manager/control/image/image_rights.h"
 #include "manager/scope/gifts.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"

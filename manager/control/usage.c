@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/visible.h"
+#include "manager/control/operator/visible.h"
 #include "manager/scope/event_owners.h"
 #include "proto/data/access.h"
 #include "proto/data/volume_group.h"

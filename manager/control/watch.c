@@ -11,7 +11,7 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
-#include "manager/control/visible.h"
+#include "manager/control/operator/visible.h"
 #include "manager/store/events.h"
 #include "manager/store/selection.h"
 #include "proto/msg.h"

@@ -1,6 +1,6 @@
 /**
  * The rules of the daily check for newer images: when it is due, which tags it asks about, and what
- * an answer means. manager/control/image_checker.h does the asking, and newer_images.c makes the
+ * an answer means. manager/control/image/image_checker.h does the asking, and newer_images.c makes the
  * notices. This module does no I/O.
  *
  * A finding belongs to the exact reference that was deployed before the registry was asked. So a

@@ -1,6 +1,6 @@
 /**
  * Decides, as Compose does, whether a deploy leaves a service's containers alone, restarts them, or
- * recreates them. manager/control/redeploy.c gathers the facts. This does no I/O.
+ * recreates them. manager/control/deploy/redeploy.c gathers the facts. This does no I/O.
  */
 #pragma once
 

@@ -2,7 +2,7 @@
 #include "tests/sim/risk_sim.h"
 
 #include "base/str.h"
-#include "manager/control/scoped_writes.h"
+#include "manager/control/operator/scoped_writes.h"
 #include "manager/data/copies.h"
 #include "manager/overview/overview.h"
 #include "proto/data/volume_group.h"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/str.h"
-#include "manager/control/scoped_writes.h"
+#include "manager/control/operator/scoped_writes.h"
 #include "manager/data/copies.h"
 #include "proto/format_version.h"
 #include "proto/task_state.h"

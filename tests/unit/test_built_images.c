@@ -3,7 +3,7 @@
 /* Tests the managers' decisions about built images: which node builds one, and when it may go. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/image_owners.h"
+#include "manager/control/image/image_owners.h"
 #include "manager/sched/builders.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"

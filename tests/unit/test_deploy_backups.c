@@ -2,7 +2,7 @@
 // with: lib/msg_text.c
 /* Tests the leader's rules for "before: deploy", and that the history's backups stay. */
 #include "base/str.h"
-#include "manager/control/stack_risks.h"
+#include "manager/control/data/stack_risks.h"
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
 #include "manager/volumes/members.h"

@@ -4,8 +4,8 @@
  * What the leader guarantees of every deploy, whichever client sends it: the order of deploys, the
  * scope of ports, and the limits of the caller's rights.
  */
-#include "manager/control/overtaking.h"
-#include "manager/control/stack_checks.h"
+#include "manager/control/deploy/overtaking.h"
+#include "manager/control/deploy/stack_checks.h"
 #include "manager/leader/deploy_order.h"
 #include "proto/deploy/port_scope.h"
 #include "proto/task_state.h"

@@ -3,7 +3,7 @@
 /* Tests what an operator who is limited to the project "shop" may do with images and files. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/image_rights.h"
+#include "manager/control/image/image_rights.h"
 #include "manager/scope/images.h"
 #include "manager/store/tx.h"
 #include "proto/control.pb-c.h"

@@ -3,7 +3,7 @@
 /* Tests which node is to fetch a spare copy of an image, and under which name. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/image_spares.h"
+#include "manager/control/image/image_spares.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 

@@ -1,8 +1,8 @@
 // links: control
 /* What moves a tag on a cluster, and what does not. */
 #include "base/str.h"
-#include "manager/control/image_tags.h"
-#include "manager/control/rights.h"
+#include "manager/control/image/image_tags.h"
+#include "manager/control/operator/rights.h"
 #include "proto/format_features.h"
 #include "proto/peer.pb-c.h"
 #include "tests/unit/control_fixture.h"

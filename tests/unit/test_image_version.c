@@ -2,7 +2,7 @@
 /* Tests which major version an image is taken to have, and what a node's word about an image counts for. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/image_facts.h"
+#include "manager/control/image/image_facts.h"
 #include "proto/msg.h"
 #include "runtime/image/version.h"
 

@@ -1,7 +1,7 @@
 // links: control
 /* Tests the limits on a stack's size, and the indexes that keep the plan of a large one quick. */
 #include "base/str.h"
-#include "manager/control/stack_checks.h"
+#include "manager/control/deploy/stack_checks.h"
 #include "manager/data/companion_pool.h"
 #include "proto/compose_rules.h"
 #include "proto/format_version.h"

@@ -2,7 +2,7 @@
 // with: lib/msg_text.c
 /* Tests what a release is named and consists of, how it is deployed again, and who may have it kept. */
 #include "base/str.h"
-#include "manager/control/releases.h"
+#include "manager/control/backup/releases.h"
 #include "manager/data/copies.h"
 #include "proto/format_features.h"
 #include "tests/lib/msg_text.h"

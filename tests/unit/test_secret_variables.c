@@ -1,6 +1,6 @@
 // links: control
 // with: lib/msg_text.c
-/* Tests what the managers do about secrets as variables (manager/control/secret_variables.h). */
+/* Tests what the managers do about secrets as variables (manager/control/container/secret_variables.h). */
 #include "tests/unit/scope_fixture.h"
 
 #define VIEWER          RPC_ROLE_VIEWER

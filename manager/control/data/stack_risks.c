@@ -1,0 +1,194 @@
+#include "manager/control/data/stack_risks.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/control/backup/deploy_backup.h"
+#include "manager/control/data/take_over.h"
+#include "manager/control/deploy/obstacles.h"
+#include "manager/control/operator/scoped_writes.h"
+#include "manager/store/features.h"
+#include "manager/volumes/carry_plan.h"
+#include "proto/deploy/plan.h"
+#include "proto/msg.h"
+
+/* The merge has given those that the command names a new generation of anonymous volumes. */
+static bool renews_volumes(const struct deployment *d, const Pb__ServiceSpec *spec)
+{
+	const Pb__DeployIntent *intent = d->request->intent;
+
+	if (d->request->renew_anonymous_volumes)
+		return true;
+	for (size_t i = 0; intent != NULL && intent->renews_named_volumes && i < intent->n_named;
+	     i++)
+		if (sw_streq(intent->named[i], spec->name))
+			return true;
+	return false;
+}
+
+/* A rollback restores its target's mounts, the inherited ones included. */
+static void inherit_mounts(struct deployment *d)
+{
+	if (d->is_rollback || !store_has_feature(d->store, FEATURE_INHERITED_MOUNTS))
+		return;
+	for (size_t i = 0; i < d->spec->n_services; i++) {
+		Pb__ServiceSpec *spec = d->spec->services[i];
+
+		if (rules_of_service(spec)->inherits_mounts && !renews_volumes(d, spec))
+			review_inherit_mounts(&d->review, spec, &d->reply->notes,
+					      &d->reply->n_notes);
+	}
+}
+
+/*
+ * The files speak only for the mounts that they have, of the services that the deploy includes. So
+ * the backups and standbys of any other source go on.
+ */
+static void keep_volume_policies(struct deployment *d)
+{
+	Pb__StackSpec *spec = d->request->spec;
+	struct sw_strmap kept = {0}, decided = {0}; /* sets of sources */
+
+	if (d->is_rollback || d->old == NULL || d->old->n_volume_policies == 0)
+		return;
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ServiceSpec *s = spec->services[i];
+		const Pb__ContainerSpec *c = s->task != NULL ? s->task->container : NULL;
+
+		for (size_t k = 0; c != NULL && k < c->n_mounts; k++) {
+			bool is_in_files = deployment_selects(d, s) && !c->mounts[k]->is_inherited;
+
+			sw_strmap_set(is_in_files ? &decided : &kept, c->mounts[k]->source, NULL);
+		}
+	}
+	for (size_t i = 0; i < spec->n_volume_policies; i++)
+		sw_strmap_set(&decided, spec->volume_policies[i]->source, NULL);
+	for (size_t i = 0; i < d->old->n_volume_policies; i++) {
+		const Pb__VolumePolicy *p = d->old->volume_policies[i];
+
+		if (!p->is_default && sw_strmap_has(&kept, p->source) &&
+		    !sw_strmap_has(&decided, p->source))
+			msg_add(&spec->volume_policies, &spec->n_volume_policies,
+				msg_clone(&p->base));
+	}
+	sw_strmap_fini(&kept, NULL);
+	sw_strmap_fini(&decided, NULL);
+}
+
+int stack_risks_begin(struct deployment *d, struct sw_error *err)
+{
+	const Pb__StackApplyRequest *r = d->request;
+	const struct rights *caller = d->control->writer;
+	bool is_scoped = caller != NULL && caller->is_scoped;
+
+	if (r->risk_terms != NULL)
+		d->terms = *r->risk_terms;
+	/* A risk would name the other project's data, and a deployed stack has its past on record. */
+	if (is_scoped || d->old != NULL)
+		d->terms.n_former_stacks = 0;
+	d->review = (struct data_review){
+		.tx = d->tx,
+		.terms = r->risk_terms != NULL ? &d->terms : NULL,
+		.stack = d->spec->name,
+		.declared = &d->index,
+		.unselected = &d->unselected,
+		.is_scoped = is_scoped,
+		.offers_carry_data = !d->is_rollback,
+		.is_rollback = d->is_rollback,
+		.renews_volumes = r->renew_anonymous_volumes ||
+				  (r->intent != NULL && r->intent->renews_named_volumes),
+		.warnings = &d->reply->warnings,
+		.n_warnings = &d->reply->n_warnings,
+	};
+	if (review_begin(&d->review, err) != 0)
+		return err->code;
+	inherit_mounts(d);
+	keep_volume_policies(d);
+	return 0;
+}
+
+/* A spec that is not valid will be refused when it is to run, with the message that belongs there. */
+static void judge_one_off(struct deployment *d)
+{
+	struct sw_error ignored;
+
+	if (d->terms.one_off == NULL ||
+	    ctl_check_service(d->control, d->terms.one_off, &ignored) != 0)
+		return;
+	sw_automsg Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, d->terms.one_off);
+
+	take_over_redirect(d->tx, d->spec->name, spec);
+	review_one_off(&d->review, spec);
+}
+
+int stack_risks_compare(struct deployment *d, struct sw_error *err)
+{
+	for (size_t i = 0; i < d->terms.n_carries; i++)
+		if (ctl_check_carried_name(d->control, d->terms.carries[i]->from, err) != 0)
+			return err->code;
+	review_compare(&d->review);
+	judge_one_off(d);
+	/* The facts decide where a copy goes, and the caller comes back with them. */
+	if (review_wants_facts(&d->review) && (d->terms.holds || d->request->dry_run))
+		return 0;
+	if (carry_plan_pairs(&d->review, d->reply, err) != 0)
+		return err->code;
+	if (!d->request->carry_data)
+		return 0;
+	return carry_plan_losses(&d->review, d->stack_id, d->reply, err);
+}
+
+static void add_ended_routes(struct deployment *d)
+{
+	for (size_t i = 0; i < d->reply->n_plan; i++) {
+		const Pb__PlanItem *item = d->reply->plan[i];
+
+		if (!plan_item_is(item, PLAN_ROUTE, PLAN_REMOVE))
+			continue;
+		sw_autofree char *phrase = sw_asprintf("the route %s", item->name);
+
+		d->endings = sw_strv_add(d->endings, phrase);
+	}
+}
+
+int stack_risks_finish(struct deployment *d, struct sw_error *err)
+{
+	add_ended_routes(d);
+	review_compare_files(&d->review, d->old, d->endings);
+	if (d->is_rollback)
+		review_restore_files(&d->review, d->target);
+	else
+		review_record_files(&d->review, d->stack_id,
+				    /* is_partial */ d->request->n_unselected > 0);
+	review_record_partial(&d->review, d->stack_id);
+	review_record_image_lines(&d->review, d->stack_id);
+	obstacles_find(d);
+	bool is_obstructed = d->terms.holds && d->review.report->n_obstacles > 0;
+	bool is_held = !d->request->dry_run && (is_obstructed || review_holds(&d->review));
+
+	if (deploy_backup_check(d, err) != 0)
+		return err->code;
+	/* The backup comes last, or it would age while a person reads the risks. */
+	if (is_held)
+		d->review.report->wants_backup = false;
+	is_held |= !d->request->dry_run && d->review.report->wants_backup;
+	d->reply->risk_report = review_finish(&d->review);
+	if (!is_held) {
+		deploy_backup_report_entry(d);
+		return 0;
+	}
+	/* Nobody is asked about a deploy that would then be refused. */
+	if (ctl_check_tx(d->control, d->tx, err) != 0)
+		return err->code;
+	store_tx_clear(d->tx);
+	d->reply->risk_report->is_held = true;
+	return 0;
+}
+
+bool stack_risks_have_held(const ProtobufCMessage *reply)
+{
+	if (reply->descriptor != &pb__stack_apply_reply__descriptor)
+		return false;
+	const Pb__RiskReport *report = ((const Pb__StackApplyReply *)reply)->risk_report;
+
+	return report != NULL && report->is_held;
+}

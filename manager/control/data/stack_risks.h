@@ -1,0 +1,13 @@
+/** The steps of a deploy that deal with its risks (manager/data/review.h), in their order. */
+#pragma once
+
+#include "manager/control/deploy/deployment.h"
+
+/** Checks the request's terms, and gives its spec the mounts, backups and standbys that it inherits. */
+int stack_risks_begin(struct deployment *d, struct sw_error *err) SW_MUST_CHECK;
+/** Compares the new specs with the old ones, and begins the copies that the request asks for. */
+int stack_risks_compare(struct deployment *d, struct sw_error *err) SW_MUST_CHECK;
+/** Puts the risks into the reply. If the terms hold the deploy, this empties its transaction. */
+int stack_risks_finish(struct deployment *d, struct sw_error *err) SW_MUST_CHECK;
+/** Whether `reply` is that of a deploy or rollback which its terms have held. */
+bool stack_risks_have_held(const ProtobufCMessage *reply);

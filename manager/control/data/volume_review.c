@@ -1,0 +1,352 @@
+/*
+ * Works out what a deploy does to backups and standbys. A key covers a whole group, so this looks at
+ * the services that go together, before and after the deploy.
+ */
+#include "base/mem.h"
+#include "base/str.h"
+#include "base/strmap.h"
+#include "manager/control/backup/memory_data.h"
+#include "manager/control/internal.h"
+#include "manager/data/companion_pool.h"
+#include "manager/volumes/left_out.h"
+#include "proto/standby/sync_state.h"
+
+/* The services as `tx` has them, and the policies of the stack that is being deployed. */
+struct view {
+	const struct store_tx *tx;
+	const Pb__Stack *stack;
+	struct companion_pool pool;
+	struct ordered_map covers; /* (service, 0) -> its struct cover, once that is known */
+	struct sw_strmap users;    /* a mount's source -> the first stored service that has it */
+	char ***endings; /* gets a phrase for each backup or standby that the deploy ends */
+};
+
+static void view_fini(struct view *v)
+{
+	struct ordered_map_iter it = ordered_map_begin(&v->covers);
+
+	for (void *c; (c = ordered_map_next(&it)) != NULL;)
+		free(c);
+	ordered_map_fini(&v->covers);
+	companion_pool_fini(&v->pool);
+	sw_strmap_fini(&v->users, NULL);
+}
+
+/* The keys that apply to one service's data. */
+struct cover {
+	const Pb__VolumePolicy *backup, *standby, *sync;
+	const Pb__VolumePolicy *rival; /* has another x-backup than `backup` */
+};
+
+static void add_policy(struct cover *c, const Pb__VolumePolicy *p)
+{
+	if (p->sync_size != 0 && c->sync == NULL)
+		c->sync = p;
+	if ((p->standby_every_ms != 0 || p->sync_size != 0) && c->standby == NULL)
+		c->standby = p;
+	if (p->backup != NULL && c->backup == NULL)
+		c->backup = p;
+	else if (p->backup != NULL && !msg_equal(&p->backup->base, &c->backup->backup->base))
+		c->rival = p;
+}
+
+/* A stack's policies are sorted by source. Returns the first that does not come before this one. */
+static size_t seek_policy(const Pb__Stack *stack, const char *source)
+{
+	size_t low = 0, high = stack->n_volume_policies;
+
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+
+		if (strcmp(stack->volume_policies[middle]->source, source) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static void add_policies_of(struct cover *c, const struct view *v, const Pb__Service *s)
+{
+	const Pb__Stack *stack = v->stack;
+
+	if (s->stack_id != stack->id)
+		stack = store_tx_get(v->tx, PB__KIND__KIND_STACK, s->stack_id);
+	for (size_t i = 0; stack != NULL && i < s->spec->task->container->n_mounts; i++) {
+		const char *source = s->spec->task->container->mounts[i]->source;
+
+		for (size_t k = seek_policy(stack, source);
+		     k < stack->n_volume_policies &&
+		     sw_streq(stack->volume_policies[k]->source, source);
+		     k++)
+			if (!stack->volume_policies[k]->is_default)
+				add_policy(c, stack->volume_policies[k]);
+	}
+}
+
+/* Services that go together have one cover, so it is worked out for the first and kept for all. */
+static struct cover find_cover(struct view *v, const Pb__Service *s)
+{
+	const struct cover *known = ordered_map_get(&v->covers, ordered_map_id_key(s->id));
+	struct cover c = {0};
+
+	if (known != NULL)
+		return *known;
+	sw_auto(companions) struct companions all = companion_pool_find(&v->pool, s);
+
+	for (size_t i = 0; i < all.n; i++)
+		if (!all.members[i].service->one_off)
+			add_policies_of(&c, v, all.members[i].service);
+	const Pb__VolumePolicy *defaults = members_default_policy(v->stack);
+
+	if (c.backup == NULL && defaults != NULL && defaults->backup != NULL)
+		c.backup = defaults;
+	if (c.standby == NULL && defaults != NULL && defaults->standby_every_ms != 0)
+		c.standby = defaults;
+	for (size_t i = 0; i < all.n; i++)
+		free(ordered_map_set(&v->covers, ordered_map_id_key(all.members[i].service->id),
+				     sw_memdup(&c, sizeof c)));
+	return c;
+}
+
+static void find_users(struct view *v)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Service *s; (s = store_next_stack_service(store_tx_get_store(v->tx),
+								 v->stack->id, &it)) != NULL;) {
+		const Pb__ContainerSpec *c = s->spec->task->container;
+
+		for (size_t i = 0; !s->one_off && i < c->n_mounts; i++)
+			if (!sw_strmap_has(&v->users, c->mounts[i]->source))
+				sw_strmap_set(&v->users, c->mounts[i]->source, (void *)s);
+	}
+}
+
+static const char *describe_keys(bool has_backup, bool has_standby)
+{
+	if (has_backup && has_standby)
+		return "backups and standby";
+	return has_backup ? "backups" : "standby";
+}
+
+/* Services that go together come to the same conclusions, which are reported once. */
+static void add_once(char ***lines, size_t *n, char *owned_text)
+{
+	sw_autofree char *text = owned_text;
+
+	for (size_t i = 0; i < *n; i++)
+		if (sw_streq((*lines)[i], text))
+			return;
+	msg_add_str(lines, n, text);
+}
+
+static void add_warning(Pb__StackApplyReply *reply, char *owned_text)
+{
+	add_once(&reply->warnings, &reply->n_warnings, owned_text);
+}
+
+static void warn_about_left_out(const struct view *v, const Pb__Service *s, const struct cover *c,
+				Pb__StackApplyReply *reply)
+{
+	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(LEFT_OUT_MAX_BYTES);
+	const Pb__VolumePolicy *p = c->backup ?: c->standby;
+	sw_autofree char *name = NULL;
+
+	if (p == NULL)
+		return;
+	name = member_display_name(p->is_default ? "the project" : p->source);
+	left_out_add_service(v->tx, s, /* is_forecast */ true, &list);
+	if (list.len > 0)
+		add_warning(reply, sw_asprintf("the %s of %s will leave out %s: " LEFT_OUT_ADVICE,
+					       describe_keys(c->backup != NULL, c->standby != NULL),
+					       name, sw_buf_str(&list)));
+	if (list.len > 0 && c->sync != NULL)
+		add_warning(reply, sw_asprintf("the standby of %s will not take over by itself "
+					       "once a task has written to data that is left out",
+					       name));
+}
+
+static const char *name_missing_key(const struct cover *old, bool ends_backups)
+{
+	if (ends_backups)
+		return "x-backup or x-swarm-backup";
+	return old->standby->is_default ? "x-swarm-standby" : "x-standby";
+}
+
+static void add_ending(struct view *before, bool ends_backups, bool ends_standby, const char *name)
+{
+	sw_autofree char *phrase =
+		sw_asprintf("the %s of %s", describe_keys(ends_backups, ends_standby), name);
+
+	if (!sw_strv_has(*before->endings, phrase))
+		*before->endings = sw_strv_add(*before->endings, phrase);
+}
+
+/* Call this for a source that no service had before. Returns true if it has warned. */
+static bool warn_about_new_source(struct view *before, const Pb__Service *s, const struct cover *c,
+				  const char *source, Pb__StackApplyReply *reply)
+{
+	const Pb__Service *former = store_tx_get(before->tx, PB__KIND__KIND_SERVICE, s->id);
+
+	if (former == NULL)
+		return false;
+	struct cover old = find_cover(before, former);
+	sw_autofree char *name = member_display_name(source);
+	bool ends_backups = old.backup != NULL && c->backup == NULL,
+	     ends_standby = old.standby != NULL && c->standby == NULL;
+
+	if (!ends_backups && !ends_standby)
+		return false;
+	add_ending(before, ends_backups, ends_standby, s->spec->name);
+	add_warning(reply, sw_asprintf("the data of %s had %s, but %s, which it now mounts, has "
+				       "none: to change that, deploy a file that has %s",
+				       s->spec->name, ends_backups ? "backups" : "a standby", name,
+				       name_missing_key(&old, ends_backups)));
+	return true;
+}
+
+/* A volume that no service mounts any more keeps its last policy, so only those in use count. */
+static void warn_about_endings(struct view *before, const Pb__Service *s, const struct cover *c,
+			       Pb__StackApplyReply *reply)
+{
+	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
+	bool has_named_new_source = false;
+
+	for (const struct tie *tie = ties.items; tie != NULL && tie < ties.items + ties.n; tie++) {
+		const char *source;
+		const Pb__Service *user;
+
+		if (tie->mount_index == SIZE_MAX || tie->hold == HOLD_NONE ||
+		    !member_name_is_valid(tie->name))
+			continue;
+		source = s->spec->task->container->mounts[tie->mount_index]->source;
+		user = sw_strmap_get(&before->users, source);
+		if (user == NULL && !has_named_new_source)
+			has_named_new_source = warn_about_new_source(before, s, c, source, reply);
+		if (user == NULL)
+			continue;
+		struct cover old = find_cover(before, user);
+		sw_autofree char *name = member_display_name(source);
+		bool ends_backups = old.backup != NULL && c->backup == NULL,
+		     ends_standby = old.standby != NULL && c->standby == NULL;
+
+		if (old.sync != NULL && c->sync == NULL)
+			add_once(&reply->notes, &reply->n_notes,
+				 sw_asprintf("%s goes back to one disk, with no automatic "
+					     "failover. Its tasks restart once",
+					     name));
+		if (!ends_backups && !ends_standby)
+			continue;
+		add_ending(before, ends_backups, ends_standby, name);
+		add_warning(reply, sw_asprintf("this ends the %s of %s: to undo that, deploy a "
+					       "file that has %s",
+					       describe_keys(ends_backups, ends_standby), name,
+					       name_missing_key(&old, ends_backups)));
+	}
+}
+
+static void note_new_sync(const Pb__Stack *old, const Pb__VolumePolicy *p,
+			  Pb__StackApplyReply *reply)
+{
+	sw_autofree char *name = member_display_name(p->source);
+	uint64_t old_size = stack_sync_size(old, p->source);
+
+	if (p->sync_size > old_size)
+		add_once(
+			&reply->notes, &reply->n_notes,
+			sw_asprintf(
+				"%s is on one disk until \"swarmctl volume ls\" says \"in sync\"%s",
+				name,
+				old_size == 0 ? ". If it exists already, its tasks restart once"
+					      : ", because it grows"));
+}
+
+/* A service that was backed up as it is has had the warning. */
+static void warn_about_memory(struct view *before, const Pb__Service *s, Pb__StackApplyReply *reply)
+{
+	const Pb__Service *former = store_tx_get(before->tx, PB__KIND__KIND_SERVICE, s->id);
+	bool was_backed_up = former != NULL && before->stack != NULL &&
+			     find_cover(before, former).backup != NULL;
+	char *text = memory_data_describe_unsaved(s, was_backed_up ? former->spec : NULL);
+
+	if (text != NULL)
+		add_warning(reply, text);
+}
+
+static int review_service(struct view *before, struct view *after, const Pb__Service *s,
+			  Pb__StackApplyReply *reply, struct sw_error *err)
+{
+	struct cover c = find_cover(after, s);
+
+	if (c.rival != NULL) {
+		sw_autofree char *first = member_display_name(c.backup->source),
+				 *second = member_display_name(c.rival->source);
+
+		return sw_fail(err, SW_EINVAL,
+			       "%.150s and %.150s are used together, so they are backed up as one, "
+			       "but their x-backup keys differ: keep one, which covers both",
+			       first, second);
+	}
+	warn_about_left_out(after, s, &c, reply);
+	if (c.backup != NULL)
+		warn_about_memory(before, s, reply);
+	if (before->stack != NULL && before->stack->n_volume_policies > 0)
+		warn_about_endings(before, s, &c, reply);
+	return 0;
+}
+
+static void warn_about_scattered_data(const struct sw_strmap *sources, const Pb__ServiceSpec *s,
+				      const Pb__VolumePolicy *defaults, Pb__StackApplyReply *reply)
+{
+	const char *key = defaults->backup != NULL ? "x-swarm-backup" : "x-swarm-standby";
+
+	for (size_t i = 0; i < s->task->container->n_mounts; i++) {
+		sw_autofree char *text =
+			ctl_describe_scattered_data(sources, s, s->task->container->mounts[i]);
+
+		if (text != NULL)
+			add_warning(reply, sw_asprintf("%s %s", key, text));
+	}
+}
+
+int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
+			       Pb__StackApplyReply *reply, char ***endings, struct sw_error *err)
+{
+	const struct store *store = store_tx_get_store(tx);
+	const Pb__Stack *old = (const Pb__Stack *)store_get(store, PB__KIND__KIND_STACK, stack_id);
+	sw_automsg Pb__Stack *stack = NULL;
+	struct store_tx *unchanged;
+	int rc = 0;
+
+	if (spec->n_volume_policies == 0 && (old == NULL || old->n_volume_policies == 0))
+		return 0;
+	stack = old != NULL ? msg_clone_of(Pb__Stack, old) : msg_new(&pb__stack__descriptor);
+	stack->id = stack_id;
+	ctl_put_volume_policies(tx, spec, stack);
+	unchanged = store_tx_new(store, store_tx_now(tx));
+	struct view before = {unchanged, old, .pool.tx = unchanged, .endings = endings};
+	struct view after = {tx, stack, .pool.tx = tx};
+	struct sw_strmap sources = ctl_index_sources(spec);
+
+	if (old != NULL)
+		find_users(&before);
+	for (size_t i = 0; rc == 0 && i < spec->n_services; i++) {
+		uint64_t id;
+
+		if (members_default_policy(stack) != NULL)
+			warn_about_scattered_data(&sources, spec->services[i],
+						  members_default_policy(stack), reply);
+		if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, spec->services[i]->name, &id) == 0)
+			rc = review_service(&before, &after,
+					    store_tx_get(tx, PB__KIND__KIND_SERVICE, id), reply,
+					    err);
+	}
+	sw_strmap_fini(&sources, free);
+	view_fini(&before);
+	view_fini(&after);
+	store_tx_free(unchanged);
+	for (size_t i = 0; i < stack->n_volume_policies; i++)
+		note_new_sync(old, stack->volume_policies[i], reply);
+	return rc ?: ctl_review_sync_disks(tx, spec, old, stack, reply, err);
+}

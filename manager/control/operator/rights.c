@@ -1,0 +1,123 @@
+#include "manager/control/operator/rights.h"
+
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/scope/owner.h"
+#include "proto/control.pb-c.h"
+#include "proto/local.pb-c.h"
+#include "proto/local_data.h"
+
+struct rights rights_of(const struct store *store, enum rpc_role role, const char *name)
+{
+	/* Nodes have methods of their own, which check what a node may report. */
+	const unsigned unlimited =
+		RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL | RPC_ROLE_MANAGER | RPC_ROLE_WORKER;
+	struct rights r = {.store = store,
+			   .name = role == RPC_ROLE_LOCAL ? "root" : name,
+			   .is_read_only = (role & (unlimited | RPC_ROLE_PROJECT)) == 0,
+			   .is_scoped = (role & (unlimited | RPC_ROLE_VIEWER)) == 0,
+			   .is_local = role == RPC_ROLE_LOCAL};
+	const Pb__Operator *record = NULL;
+
+	if (r.is_scoped)
+		record = (const Pb__Operator *)store_find_by_name(store, PB__KIND__KIND_OPERATOR,
+								  name);
+	if (record != NULL) {
+		r.projects = record->projects;
+		r.n_projects = record->n_projects;
+	}
+	return r;
+}
+
+struct rights rights_of_call(const struct store *store, const struct rpc_stream *s)
+{
+	return rights_of(store, rpc_stream_peer(s)->role, rpc_stream_peer(s)->name);
+}
+
+bool rights_cover(const struct rights *r, const char *project)
+{
+	for (size_t i = 0; project != NULL && i < r->n_projects; i++)
+		if (sw_streq(r->projects[i], project))
+			return true;
+	return !r->is_scoped;
+}
+
+int rights_require(const struct rights *r, const char *project, const char *what,
+		   struct sw_error *err)
+{
+	if (rights_cover(r, project))
+		return 0;
+	return sw_fail(err, SW_EDENIED,
+		       "%.200s is outside project %s%s, to which operator \"%s\" is limited", what,
+		       r->n_projects > 0 ? r->projects[0] : "(none)",
+		       r->n_projects > 1 ? " and the others" : "", r->name);
+}
+
+/* The request is passed on to agents, which may know fields that this manager does not. */
+static bool only_lists_volumes(const Pb__VolumesRequest *request)
+{
+	Pb__VolumesRequest rest = *request;
+
+	/* It could probe any path of a host, or guess at the names in a volume. */
+	for (size_t i = 0; i < request->n_access; i++)
+		if (tie_is_host_path(request->access[i]->name) || *request->access[i]->subpath != 0)
+			return false;
+	rest.n_measure = rest.n_access = 0;
+	rest.measures_disk = false;
+	rest.node_id = 0;
+	return protobuf_c_message_get_packed_size(&rest.base) == 0;
+}
+
+/* Returns what to tell a read-only caller, or NULL if it may make the request. */
+static const char *find_limit_of_reader(const ProtobufCMessage *m)
+{
+	const ProtobufCMessageDescriptor *d = m->descriptor;
+
+	if ((d == &pb__stack_apply_request__descriptor &&
+	     !((const Pb__StackApplyRequest *)m)->dry_run) ||
+	    (d == &pb__stack_rollback_request__descriptor &&
+	     !((const Pb__StackRollbackRequest *)m)->dry_run))
+		return "it can plan a change, but not make it";
+	if (d == &pb__volumes_request__descriptor &&
+	    !only_lists_volumes((const Pb__VolumesRequest *)m))
+		return "it can list volumes, but not remove anything";
+	if (d == &pb__node_images_request__descriptor &&
+	    ((const Pb__NodeImagesRequest *)m)->prune != NULL)
+		return "it may list images, but not prune";
+	/* A command line may hold a password. */
+	if (d == &pb__usage_request__descriptor && ((const Pb__UsageRequest *)m)->list_processes)
+		return "it may not list a task's processes";
+	return NULL;
+}
+
+bool request_needs_write_access(const ProtobufCMessage *request)
+{
+	return find_limit_of_reader(request) != NULL;
+}
+
+int rights_check_request(const struct rights *r, const ProtobufCMessage *request,
+			 struct sw_error *err)
+{
+	if (r->is_read_only && request_needs_write_access(request))
+		return sw_fail(err, SW_EDENIED, "operator \"%s\" is read-only: %s", r->name,
+			       find_limit_of_reader(request));
+	return 0;
+}
+
+bool rights_cover_object(const struct rights *r, Pb__Kind kind, const void *object)
+{
+	if (!r->is_scoped)
+		return true;
+	struct store_tx *unchanged = store_tx_new(r->store, 0);
+	sw_autofree char *owner = owner_of_object(unchanged, kind, object);
+
+	store_tx_free(unchanged);
+	return rights_cover(r, owner);
+}
+
+bool rights_cover_data(const struct rights *r, const char *name)
+{
+	const Pb__VolumeCopy copy = {.name = (char *)name};
+
+	return rights_cover_object(r, PB__KIND__KIND_VOLUME_COPY, &copy);
+}
