@@ -8,7 +8,7 @@ sw_library(agent_http DIR http DEPS agent_cluster agent_image pki overlay)
 sw_embed(sw_agent_http proxy_files agent/http/proxy_files.h
 	${CMAKE_CURRENT_SOURCE_DIR}/http/haproxy.cfg ${CMAKE_CURRENT_SOURCE_DIR}/http/options.lua
 	${CMAKE_CURRENT_SOURCE_DIR}/http/login.lua ${CMAKE_CURRENT_SOURCE_DIR}/http/away.html)
-sw_library(agent_volume DIR volume DEPS agent_cluster agent_project agent_task mirror PACKAGES PkgConfig::JANSSON)
+sw_library(agent_volume DIR volume TOPICS backup data standby DEPS agent_cluster agent_project agent_task mirror PACKAGES PkgConfig::JANSSON)
 add_dependencies(sw_agent_volume swarm-mirror)
 sw_library(agent_keep DIR keep DEPS agent_image agent_volume PACKAGES PkgConfig::JANSSON)
 sw_library(agent_history DIR history DEPS agent_call agent_http PACKAGES PkgConfig::SQLITE)

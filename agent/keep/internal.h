@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/keep/keep.h"
-#include "agent/volume/restic.h"
+#include "agent/volume/backup/restic.h"
 #include "proto/backup/kept_parts.h"
 #include "proto/kept.pb-c.h"
 

@@ -1,7 +1,7 @@
 /* Serves the calls that read from a target: Peer.KeptLoad and Local.KeptState. */
 #include "agent/keep/internal.h"
 
-#include "agent/volume/restic_complaint.h"
+#include "agent/volume/backup/restic_complaint.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"

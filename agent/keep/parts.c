@@ -1,7 +1,7 @@
 /* Has restic list, write, read and remove parts. Their content never touches this node's disk. */
 #include "agent/keep/internal.h"
 
-#include "agent/volume/repository.h"
+#include "agent/volume/backup/repository.h"
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/outside.h"

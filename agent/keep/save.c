@@ -4,7 +4,7 @@
  */
 #include "agent/keep/internal.h"
 
-#include "agent/volume/restic_complaint.h"
+#include "agent/volume/backup/restic_complaint.h"
 #include "base/assert.h"
 #include "base/fs.h"
 #include "base/log.h"

@@ -2,12 +2,12 @@
  * Keeps the duties, and runs one job at a time for each. A new transition cancels the job and the
  * senders of the old one. The duty then settles before it does anything else.
  */
-#include "agent/volume/backup_run.h"
-#include "agent/volume/halves.h"
-#include "agent/volume/pace.h"
+#include "agent/volume/backup/backup_run.h"
+#include "agent/volume/data/serials.h"
 #include "agent/volume/room.h"
-#include "agent/volume/serials.h"
-#include "agent/volume/standby_run.h"
+#include "agent/volume/standby/halves.h"
+#include "agent/volume/standby/pace.h"
+#include "agent/volume/standby/standby_run.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/id.h"

@@ -1,7 +1,7 @@
 /** Shared by the files of agent/volume. */
 #pragma once
 
-#include "agent/volume/copies.h"
+#include "agent/volume/data/copies.h"
 #include "agent/volume/duties.h"
 #include "agent/volume/worker.h"
 #include "base/list.h"

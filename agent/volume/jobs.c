@@ -1,8 +1,8 @@
 /* What each kind of job does, on its worker's thread. Each records its outcome in job->report. */
-#include "agent/volume/holdings.h"
+#include "agent/volume/data/holdings.h"
 #include "agent/volume/internal.h"
 #include "agent/volume/room.h"
-#include "agent/volume/standby_run.h"
+#include "agent/volume/standby/standby_run.h"
 #include "base/str.h"
 
 enum { COPYING_PATIENCE_MS = 60000, CLOSING_PATIENCE_MS = 10000, STANDBY_PATIENCE_MS = 2000 };

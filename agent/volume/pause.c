@@ -3,8 +3,8 @@
  * its own (runtime/shim/freeze.c), which thaws them when its time is up or this agent dies. In case
  * that process is killed too, the lock file names the cgroups for the next agent.
  */
+#include "agent/volume/data/own_path.h"
 #include "agent/volume/internal.h"
-#include "agent/volume/own_path.h"
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/fs.h"

@@ -3,12 +3,12 @@
  * stored as a file and checked, a commit record is written, and only then are the rounds applied,
  * again after a crash. Any other copy is written to directly, and has no state meanwhile.
  */
-#include "agent/volume/backup_run.h"
+#include "agent/volume/backup/backup_run.h"
+#include "agent/volume/data/serials.h"
 #include "agent/volume/internal.h"
-#include "agent/volume/joint_commit.h"
 #include "agent/volume/rounds.h"
-#include "agent/volume/serials.h"
-#include "agent/volume/standby_run.h"
+#include "agent/volume/standby/joint_commit.h"
+#include "agent/volume/standby/standby_run.h"
 #include "base/clock.h"
 #include "base/dir.h"
 #include "base/fs.h"

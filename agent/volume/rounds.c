@@ -1,6 +1,6 @@
 #include "agent/volume/rounds.h"
 
-#include "agent/volume/copies.h"
+#include "agent/volume/data/copies.h"
 #include "base/dir.h"
 #include "base/fs.h"
 #include "base/mem.h"

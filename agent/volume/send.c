@@ -4,12 +4,12 @@
  * closing round follows while the tasks are frozen. It writes to a local file, so that a frozen task
  * never waits for the network, except in a project's backup (joint_pause.h). The last update of a move is a single round, after the tasks' end.
  */
-#include "agent/volume/before_backup.h"
+#include "agent/volume/backup/before_backup.h"
+#include "agent/volume/data/own_path.h"
+#include "agent/volume/data/serials.h"
 #include "agent/volume/internal.h"
 #include "agent/volume/joint_pause.h"
-#include "agent/volume/own_path.h"
 #include "agent/volume/room.h"
-#include "agent/volume/serials.h"
 #include "base/clock.h"
 #include "base/dir.h"
 #include "base/fs.h"

@@ -180,7 +180,7 @@ static void record_primary(Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 		sync_drop_former_disks(g);
 }
 
-/* The primary compares these with its disk. See agent/volume/serials.h. */
+/* The primary compares these with its disk. See agent/volume/data/serials.h. */
 static void record_positions(Pb__VolumeGroup *g, const Pb__VolumeReport *r, int64_t now_ms)
 {
 	Pb__GroupMirror *m = group_find_mirror(g, r->node_id);

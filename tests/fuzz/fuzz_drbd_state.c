@@ -1,9 +1,9 @@
 // links: agent_volume
 // seeds: strings tests/unit/test_drbd_state.c
-// words: agent/volume/drbd_state.c
+// words: agent/volume/standby/drbd_state.c
 // mutations: 8000
 /* Fuzzes the parser of /proc/drbd, both with the input alone and as the rest of a device's line. */
-#include "agent/volume/drbd_state.h"
+#include "agent/volume/standby/drbd_state.h"
 #include "base/mem.h"
 #include "base/str.h"
 

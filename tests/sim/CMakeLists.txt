@@ -17,8 +17,8 @@ add_executable(agent_sim agent_sim.c sim_seeds.c sim_host.c sim_loop.c sim_time.
 target_link_libraries(agent_sim PRIVATE sw_flags sw_agent_task)
 add_executable(http_sim http_sim.c sim_seeds.c ../lib/msg_text.c)
 target_link_libraries(http_sim PRIVATE sw_flags sw_sites sw_certs sw_dispatch)
-set(volume_sources volume_managers.c sim_seeds.c ../lib/msg_text.c ${PROJECT_SOURCE_DIR}/agent/volume/plan.c)
-add_executable(volume_sim volume_sim.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/serials.c)
+set(volume_sources volume_managers.c sim_seeds.c ../lib/msg_text.c ${PROJECT_SOURCE_DIR}/agent/volume/data/plan.c)
+add_executable(volume_sim volume_sim.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/data/serials.c)
 target_link_libraries(volume_sim PRIVATE sw_flags sw_leader sw_dispatch)
 set(project_sources project_world.c project_nodes.c project_runs.c ${volume_sources}
 	${PROJECT_SOURCE_DIR}/agent/volume/stages.c)
@@ -27,10 +27,10 @@ target_link_libraries(project_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(undo_sim undo_sim.c undo_pasts.c ${project_sources})
 target_link_libraries(undo_sim PRIVATE sw_flags sw_leader sw_dispatch sw_control)
 add_executable(standby_sim standby_sim.c project_nodes.c standby_runs.c ${volume_sources}
-	${PROJECT_SOURCE_DIR}/agent/volume/ballot.c)
+	${PROJECT_SOURCE_DIR}/agent/volume/standby/ballot.c)
 target_link_libraries(standby_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c failover_drbd.c failover_halves.c
-	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/sync_plan.c)
+	failover_events.c failover_node.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/standby/sync_plan.c)
 target_link_libraries(failover_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(entry_sim entry_sim.c volume_managers.c sim_seeds.c ../lib/msg_text.c)
 target_link_libraries(entry_sim PRIVATE sw_flags sw_leader sw_dispatch)

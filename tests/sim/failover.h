@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "agent/volume/sync_plan.h"
+#include "agent/volume/standby/sync_plan.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"

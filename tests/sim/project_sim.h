@@ -1,7 +1,7 @@
 /** The world of project_sim.c, undo_sim.c and standby_sim.c: a project with three volumes, a service without data, and a neighbor. */
 #pragma once
 
-#include "agent/volume/plan.h"
+#include "agent/volume/data/plan.h"
 #include "agent/volume/stages.h"
 #include "tests/sim/volume_managers.h"
 

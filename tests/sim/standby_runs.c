@@ -2,7 +2,7 @@
  * A model of the runs that update a project's standbys. The real ballot.c says when an update counts.
  * The sources are read at one moment, because project_sim.c has checked how they freeze for that.
  */
-#include "agent/volume/ballot.h"
+#include "agent/volume/standby/ballot.h"
 #include "proto/standby/project_standby.h"
 #include "tests/sim/project_sim.h"
 

@@ -7,8 +7,8 @@
  *
  * Each write makes a new version, whose parent is the one that it changed. A copy is one version.
  */
-#include "agent/volume/plan.h"
-#include "agent/volume/serials.h"
+#include "agent/volume/data/plan.h"
+#include "agent/volume/data/serials.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"

@@ -3,7 +3,7 @@
  * Tests the renames and deletions of agent/volume on a real directory: each plan is run to its end,
  * for a volume and for a stack's directory, and every file must be where the plan promises.
  */
-#include "agent/volume/holdings.h"
+#include "agent/volume/data/holdings.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

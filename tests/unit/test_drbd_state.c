@@ -1,7 +1,7 @@
 // links: base schema
-// with: ../agent/volume/drbd_state.c
+// with: ../agent/volume/standby/drbd_state.c
 /* Tests the parser of /proc/drbd. The samples are from DRBD 8.4.11 on Debian 12. */
-#include "agent/volume/drbd_state.h"
+#include "agent/volume/standby/drbd_state.h"
 #include "base/mem.h"
 #include "base/str.h"
 

@@ -1,7 +1,7 @@
 // links: proto
-// with: ../agent/volume/half_strays.c
+// with: ../agent/volume/standby/half_strays.c
 /* Tests that a half whose record can't be read is reported, and outlasts the making of a new one. */
-#include "agent/volume/half_strays.h"
+#include "agent/volume/standby/half_strays.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

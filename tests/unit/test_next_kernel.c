@@ -1,6 +1,6 @@
 // links: agent_volume
 // wraps: rt_run_program
-#include "agent/volume/next_kernel.h"
+#include "agent/volume/standby/next_kernel.h"
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -6,8 +6,8 @@
  * change no result, and a lasting one must be named. While the fault lasts, connections go to a faulty
  * server on loopback. Pauses take no time: they only move the clock.
  */
-#include "agent/volume/repository.h"
-#include "agent/volume/restic_complaint.h"
+#include "agent/volume/backup/repository.h"
+#include "agent/volume/backup/restic_complaint.h"
 #include "base/curl.h"
 #include "base/fs.h"
 #include "base/outside.h"

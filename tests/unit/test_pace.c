@@ -1,6 +1,6 @@
 // links: agent_volume
 /* Tests when a standby is updated next. */
-#include "agent/volume/pace.h"
+#include "agent/volume/standby/pace.h"
 #include "base/error.h"
 
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 // links: proto
-// with: ../agent/volume/sync_plan.c ../agent/volume/plan.c lib/msg_text.c
+// with: ../agent/volume/standby/sync_plan.c ../agent/volume/data/plan.c lib/msg_text.c
 /* Tests the decisions about a half that tests/sim/failover_sim.c has no model for. */
-#include "agent/volume/sync_plan.h"
+#include "agent/volume/standby/sync_plan.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"

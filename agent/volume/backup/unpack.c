@@ -1,0 +1,406 @@
+/* Reads a snapshot for a restore. That happens on a manager's node, from which the data is then sent. */
+#include "agent/project/marks.h"
+#include "agent/volume/backup/repository.h"
+#include "agent/volume/internal.h"
+#include "agent/volume/room.h"
+#include "base/clock.h"
+#include "base/dir.h"
+#include "base/fs.h"
+#include "base/id.h"
+#include "base/log.h"
+#include "base/outside.h"
+#include "base/record.h"
+#include "base/str.h"
+#include "proto/volume_name.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/openat2.h>
+#include <stdio.h>
+
+/* The content of the file that marks the end of unpacking, if no sparse file has been filled in. */
+#define AS_STORED "as stored"
+
+char *unpack_path(const struct copies *c, const Pb__VolumeGroup *g, int member)
+{
+	return sw_asprintf(member < 0 ? "%s/" AREA_UNPACKED "/%s" : "%s/" AREA_UNPACKED "/%s/%d",
+			   vol_store_dir(c->volumes), sw_id_format(g->id).text, member);
+}
+
+static char *done_path(const struct job *job)
+{
+	const Pb__VolumeGroup *g = job->duty->group;
+	sw_autofree char *dir = unpack_path(&job->duties->copies, g, -1);
+
+	return sw_asprintf("%s/done-%s", dir, sw_id_format(g->operation->id).text);
+}
+
+/* A file that says where restic is writing the member, relative to the group's directory. */
+static char *pointer_path(const struct copies *c, const Pb__VolumeGroup *g, size_t member)
+{
+	sw_autofree char *dir = unpack_path(c, g, -1);
+
+	return sw_asprintf("%s/at-%s-%zu", dir, sw_id_format(g->operation->id).text, member);
+}
+
+static int open_growing(const struct copies *c, const Pb__VolumeGroup *g, size_t member)
+{
+	/* The snapshot decides what is on the way, so no link may be followed. */
+	const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
+				     .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
+	sw_autofree char *dir = unpack_path(c, g, -1);
+	sw_autofree char *pointer = pointer_path(c, g, member);
+	sw_autofree char *path = NULL;
+	sw_autoclose int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+	if (dir_fd < 0 || sw_read_file(pointer, PATH_MAX, &path, NULL, NULL) != 0)
+		return -1;
+	int fd = sw_openat2(dir_fd, path, &how);
+	/* Once restic has ended, the files are moved to their final place. */
+	sw_autofree char *number = sw_asprintf("%zu", member);
+
+	return fd >= 0 ? fd : sw_openat2(dir_fd, number, &how);
+}
+
+int unpack_open(const struct copies *c, const Pb__VolumeGroup *g, size_t member, int *ret_fd,
+		struct sw_error *err)
+{
+	sw_autofree char *path = unpack_path(c, g, (int)member);
+
+	if (g->state == PB__GROUP_STATE__GROUP_UNPACKING) {
+		*ret_fd = open_growing(c, g, member);
+		return *ret_fd < 0 ? sw_fail(err, SW_EUNAVAIL, "nothing has been unpacked yet") : 0;
+	}
+	*ret_fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	return *ret_fd < 0 ? sw_fail_sys(err, errno, "can't open %s", path) : 0;
+}
+
+/* Returns the name under which the snapshot has the member, if that is beyond doubt. */
+static const char *name_in(const json_t *snapshot, const char *member)
+{
+	const json_t *tags = json_object_get(snapshot, "tags");
+	const char *found = member;
+	size_t n_found = 0;
+
+	for (size_t i = 0; i < json_array_size(tags); i++) {
+		const char *name =
+			sw_skip_prefix(json_string_value(json_array_get(tags, i)) ?: "", "volume=");
+
+		if (name != NULL && anonymous_volumes_correspond(name, member)) {
+			found = name;
+			n_found++;
+		}
+	}
+	return n_found == 1 ? found : member;
+}
+
+/* Returns where the snapshot has the member, or NULL. The state directory may have been another. */
+static const char *find_path(const json_t *snapshot, const Pb__GroupMember *m)
+{
+	if (m->is_spared)
+		return NULL;
+	sw_autofree char *key = member_file_name(
+		*m->restored_from != 0 ? m->restored_from : name_in(snapshot, m->name));
+	sw_autofree char *suffix = sw_asprintf("/" AREA_MIRRORS "/%s/_data", key);
+	const json_t *paths = json_object_get(snapshot, "paths");
+
+	for (size_t i = 0; i < json_array_size(paths); i++) {
+		const char *path = json_string_value(json_array_get(paths, i)) ?: "";
+
+		if (sw_ends_with(path, suffix) && *path == '/' && strstr(path, "/../") == NULL)
+			return path;
+	}
+	return NULL;
+}
+
+/* A member that the restore has asked for by name must not come back empty. */
+static int check_named_members(const Pb__VolumeGroup *g, const json_t *snapshot,
+			       struct sw_error *err)
+{
+	for (size_t i = 0; g->operation->n_joint_ids > 0 && i < g->n_members; i++) {
+		const Pb__GroupMember *m = g->members[i];
+		sw_autofree char *name = member_display_name(m->restored_from);
+
+		if (*m->restored_from != 0 && find_path(snapshot, m) == NULL)
+			return sw_fail(err, SW_ENOTFOUND,
+				       "the target has no snapshot %.8s with %.200s any more",
+				       g->operation->snapshot, name);
+	}
+	return 0;
+}
+
+/* `mode` is one of restic's ways to count. */
+static int count_bytes(const struct restic *r, const char *snapshot, const char *mode,
+		       uint64_t *ret, struct sw_error *err)
+{
+	sw_autofree char *output = NULL;
+	sw_autojson json_t *json = NULL;
+	int rc = repository_run(r,
+				RESTIC_ARGS("stats", "--quiet", "--json", "--no-lock", (char *)mode,
+					    (char *)snapshot),
+				WORK_TIMEOUT_MS, &output, err);
+
+	if (rc != 0)
+		return rc;
+	json = json_loads(output, 0, NULL);
+	*ret = (uint64_t)json_integer_value(json_object_get(json, "total_uncompressed_size")
+						    ?: json_object_get(json, "total_size"));
+	return 0;
+}
+
+struct extent {
+	uint64_t
+		n_distinct; /* bytes of different content, which the unpacked files take at least */
+	uint64_t n_unpacked;
+	bool is_as_stored; /* unpacking fills in no holes worth mentioning */
+};
+
+/* restic can't say how much of a sparse file is data, and measures only whole snapshots. */
+static int measure(const struct job *job, const struct restic *r, bool keeps_holes,
+		   struct extent *ret, struct sw_error *err)
+{
+	enum { SLACK_BYTES = 1 << 20 };
+	const char *snapshot = job->duty->group->operation->snapshot;
+	int rc = count_bytes(r, snapshot, "--mode=raw-data", &ret->n_distinct, err);
+
+	ret->n_unpacked = ret->n_distinct;
+	if (rc == 0 && !keeps_holes)
+		rc = count_bytes(r, snapshot, "--mode=restore-size", &ret->n_unpacked, err);
+	ret->is_as_stored = ret->n_unpacked <= ret->n_distinct + ret->n_distinct / 8 + SLACK_BYTES;
+	return rc;
+}
+
+/* Refuses a snapshot that is sure not to fit. This may let too much pass, so the disk is watched too. */
+static int check_room_to_unpack(const struct job *job, const char *dir, const struct extent *e,
+				bool keeps_holes, struct sw_error *err)
+{
+	bool is_copied_here =
+		job->duty->group->operation->target_id == job->node_id && !e->is_as_stored;
+	uint64_t n_needed = e->n_unpacked + (is_copied_here ? e->n_distinct : 0);
+	uint64_t n_free = sw_disk_room_in(dir);
+
+	if (n_needed <= n_free)
+		return 0;
+	return sw_fail(err, SW_EFULL,
+		       "the manager that reads the backup needs room for at least %.1f MB, and can "
+		       "spare %.1f MB%s",
+		       (double)n_needed / 1e6, (double)n_free / 1e6,
+		       keeps_holes ? ""
+				   : "; restic 0.15 or later needs none for a sparse file's holes");
+}
+
+static char *list_index_files(const struct restic *r)
+{
+	struct sw_error ignored; /* the restore itself says why the repository can't be read */
+	char *names = NULL;
+
+	(void)!restic_run(r, RESTIC_ARGS("list", "index", "--quiet", "--no-lock"),
+			  RESTIC_CONTACT_MS, &names, &ignored);
+	return names ?: sw_strdup("");
+}
+
+/*
+ * A restore takes no lock, so that it needs no right to write and never holds up a backup. A prune
+ * may therefore move what it is about to read, which shows in the repository's index files.
+ */
+static int restore_despite_prunes(const struct restic *r, char *const *args, struct sw_error *err)
+{
+	enum { ATTEMPTS_MAX = 3 };
+	sw_autofree char *index = list_index_files(r);
+
+	for (int attempt = 1;; attempt++) {
+		int rc = repository_run(r, args, WORK_TIMEOUT_MS, NULL, err);
+
+		bool may_lack_a_file = rc == SW_ECORRUPT || rc == SW_EPRECOND;
+
+		if (!may_lack_a_file || sw_error_is_outage(err) || attempt == ATTEMPTS_MAX)
+			return rc;
+		sw_autofree char *earlier = take_ptr(&index);
+
+		index = list_index_files(r);
+		if (sw_streq(index, earlier))
+			return rc;
+		sw_warn("the repository has changed during a restore, which begins again",
+			SW_ERR(err));
+	}
+}
+
+/* `args` lack only the snapshot. The snapshot's size says nothing about a part of it. */
+static int restore_into(struct job *job, const struct restic *r, const char *dir, char ***args,
+			bool is_whole, bool *ret_is_as_stored, struct sw_error *err)
+{
+	bool stays_here = job->duty->group->operation->target_id == job->node_id;
+	sw_autofree char *help = NULL;
+	struct restic watched = *r;
+	int rc = restic_run(r, RESTIC_ARGS("restore", "--help"), RESTIC_CONTACT_MS, &help, err);
+
+	if (rc != 0)
+		return rc;
+	bool keeps_holes = strstr(help, "--sparse") != NULL;
+	struct extent extent = {.is_as_stored = keeps_holes};
+
+	if (is_whole || (stays_here && !keeps_holes))
+		rc = measure(job, r, keeps_holes, &extent, err);
+	if (rc == 0 && is_whole)
+		rc = check_room_to_unpack(job, dir, &extent, keeps_holes, err);
+	if (rc != 0)
+		return rc;
+	*ret_is_as_stored = extent.is_as_stored;
+	if (keeps_holes)
+		restic_add_arg(args, "--sparse");
+	restic_add_arg(args, "%s", job->duty->group->operation->snapshot);
+	watched.output_dir = dir;
+	watched.n_bytes = &job->n_bytes;
+	if ((rc = restore_despite_prunes(&watched, *args, err)) != 0)
+		(void)!sw_remove_tree(dir, NULL); /* the managers need room to record the failure */
+	return rc;
+}
+
+/* Without the mark, the node would conclude that containers have deleted the project's files. */
+static int make_empty_member(const Pb__GroupMember *m, const char *path, struct sw_error *err)
+{
+	if (sw_mkdir_p(path, 0755, err) != 0)
+		return err->code;
+	if (*m->name != '/')
+		return 0;
+	sw_autoclose int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd < 0)
+		return sw_fail_sys(err, errno, "can't open %s", path);
+	mark_as_new(fd, m->name);
+	return 0;
+}
+
+/* A member that the snapshot lacks is staged empty. If it is spared, that is never used. */
+static int prepare_member(const struct job *job, size_t i, const char *path_in_snapshot,
+			  struct sw_error *err)
+{
+	const struct copies *c = &job->duties->copies;
+	const Pb__VolumeGroup *g = job->duty->group;
+	sw_autofree char *final_path = unpack_path(c, g, (int)i);
+	sw_autofree char *pointer = pointer_path(c, g, i);
+	sw_autofree char *place = path_in_snapshot != NULL ? sw_asprintf("tree%s", path_in_snapshot)
+							   : sw_asprintf("%zu", i);
+
+	if (path_in_snapshot == NULL && make_empty_member(g->members[i], final_path, err) != 0)
+		return err->code;
+	return sw_write_file_nosync(pointer, place, strlen(place), 0600, err);
+}
+
+int unpack_snapshot(struct job *job, struct worker *w, struct sw_error *err)
+{
+	const Pb__VolumeGroup *g = job->duty->group;
+	const struct copies *c = &job->duties->copies;
+	sw_autofree char *work_dir = repository_work_dir(job->duties), *dir = unpack_path(c, g, -1);
+	sw_autofree char *done = done_path(job);
+	const struct restic r = {w, job->duty->target, job->duties->env.run_dir, work_dir,
+				 .patience_ms = SW_OUTAGE_PATIENCE_MS};
+	sw_autostrv char **args = sw_strv_split("restore --quiet --no-lock", ' ');
+	sw_autojson json_t *list = NULL;
+	size_t n_found = 0;
+	bool is_whole, is_as_stored = false;
+	int rc;
+
+	if (sw_path_exists(done))
+		return 0;
+	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_READING;
+	if (r.target == NULL)
+		return sw_fail(err, SW_EPRECOND,
+			       "the target is gone, or this node is no longer a manager");
+	if ((rc = repository_list(&r, RESTIC_ARGS(g->operation->snapshot), RESTIC_CONTACT_MS, &list,
+				  err)) != 0)
+		return rc;
+	restic_add_arg(&args, "--target=%s/tree", dir);
+	for (size_t i = 0; i < g->n_members; i++)
+		if (find_path(json_array_get(list, 0), g->members[i]) != NULL) {
+			restic_add_arg(&args, "--include=%s",
+				       find_path(json_array_get(list, 0), g->members[i]));
+			n_found++;
+		}
+	if ((rc = check_named_members(g, json_array_get(list, 0), err)) != 0)
+		return rc;
+	/* A project's restore may return a whole group to what the project sends. */
+	if (n_found == 0 && g->operation->n_joint_ids == 0)
+		return sw_fail(err, SW_ENOTFOUND, "the target has no such snapshot of the volume");
+	is_whole = n_found == json_array_size(json_object_get(json_array_get(list, 0), "paths"));
+	rc = sw_remove_tree(dir, err) ?: sw_mkdir_p(dir, 0700, err);
+	for (size_t i = 0; rc == 0 && i < g->n_members; i++)
+		rc = prepare_member(job, i, find_path(json_array_get(list, 0), g->members[i]), err);
+	if (rc == 0 && n_found > 0)
+		rc = restore_into(job, &r, dir, &args, is_whole, &is_as_stored, err);
+	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
+		const char *path = find_path(json_array_get(list, 0), g->members[i]);
+		sw_autofree char *from = sw_asprintf("%s/tree%s", dir, path ?: ""),
+				 *to = unpack_path(c, g, (int)i);
+
+		if (path != NULL)
+			rc = sw_rename(from, to, err);
+	}
+	if (rc == 0) {
+		sw_autoclose int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+		rc = syncfs(fd) != 0 ? sw_fail_sys(err, errno, "can't sync %s", dir) : 0;
+	}
+	return rc
+		       ?: sw_write_file(done, AS_STORED, is_as_stored ? strlen(AS_STORED) : 0, 0600,
+					err);
+}
+
+/* ---- staging on the same node ---- */
+
+/* Returns false if the member can't be renamed into place. An earlier attempt may have done it. */
+static bool move_member(const struct job *job, size_t i, bool is_undoing)
+{
+	const struct copies *c = &job->duties->copies;
+	const Pb__VolumeGroup *g = job->duty->group;
+	sw_autofree char *unpacked = unpack_path(c, g, (int)i);
+	sw_autofree char *dir = copies_side_dir(c, AREA_RESTORED, g->members[i]->name);
+	sw_autofree char *staged = sw_asprintf("%s/_data", dir);
+	sw_autoclose int fd = -1;
+
+	if (sw_path_is_absent(unpacked) && is_undoing)
+		return copies_write_state(dir, NULL, NULL) == 0 &&
+		       sw_rename(staged, unpacked, NULL) == 0;
+	if (sw_path_is_absent(unpacked) || is_undoing)
+		return sw_path_exists(staged);
+	if (sw_remove_tree(dir, NULL) != 0 || copies_open_side(dir, &fd, NULL) != 0)
+		return false;
+	/* On btrfs, the data belongs in a subvolume, which a rename would not give it. */
+	return !vol_can_snapshot(fd) && sw_rename(unpacked, staged, NULL) == 0;
+}
+
+static int mark_as_staged(const struct job *job, const Pb__GroupMember *m, struct sw_error *err)
+{
+	sw_autofree char *dir = copies_side_dir(&job->duties->copies, AREA_RESTORED, m->name);
+	Pb__CopyState state = PB__COPY_STATE__INIT;
+
+	state.lineage = m->lineage;
+	state.epoch = m->epoch;
+	state.instant_ms = sw_wall_ms();
+	state.transition = job->duty->group->transition;
+	return copies_write_state(dir, &state, err);
+}
+
+int unpack_stage_in_place(struct job *job, bool *ret_is_done, struct sw_error *err)
+{
+	const Pb__VolumeGroup *g = job->duty->group;
+	sw_autofree char *done = done_path(job), *mark = NULL;
+	size_t n_moved = 0;
+	int rc = 0;
+
+	/* Copying makes a file sparse again. */
+	if (sw_record_read(done, sizeof AS_STORED, &mark, NULL, NULL) != 0 ||
+	    !sw_streq(mark, AS_STORED))
+		return 0;
+	while (n_moved < g->n_members && move_member(job, n_moved, /* is_undoing */ false))
+		n_moved++;
+	*ret_is_done = n_moved == g->n_members;
+	for (size_t i = 0; rc == 0 && i < g->n_members; i++) {
+		if (*ret_is_done)
+			rc = mark_as_staged(job, g->members[i], err);
+		else
+			(void)move_member(job, i, /* is_undoing */ true);
+	}
+	return rc;
+}
