@@ -1,4 +1,4 @@
-/* tests/integration/help_examples.sh runs each example, and fails for one that it does not know. */
+/* tests/integration/guides/help_examples.sh runs each example, and fails for one that it does not know. */
 #include "cli/daily.h"
 
 const struct daily_command daily_commands[] = {

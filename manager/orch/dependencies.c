@@ -3,7 +3,7 @@
  * has a condition (started, healthy or completed). The conditions need to be met only once: if a
  * dependency fails later, the service keeps running. See comeback.c for the order after a reboot.
  *
- * A deploy can ask for the conditions to be met again (control/redeploy.c). The service's old tasks
+ * A deploy can ask for the conditions to be met again (control/deploy/redeploy.c). The service's old tasks
  * then keep running, and it gets no new ones. If a dependency fails meanwhile, the update is undone.
  * A deploy that starts stopped tasks waits in the same way.
  */

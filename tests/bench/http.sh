@@ -5,8 +5,8 @@ set -uo pipefail
 LAB=${LAB:-httpfast}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
-# shellcheck source=tests/integration/http/lib.sh
-. "$integration_dir/http/lib.sh"
+# shellcheck source=tests/integration/route/http/lib.sh
+. "$integration_dir/route/http/lib.sh"
 
 print_row() { printf '%-64s %14s   %s\n' "$1" "$2" "${3:-}"; }
 private_mib() { awk '/^Anonymous/ { printf "%.1f MiB", $2 / 1024 }' "/proc/$(proxy_pid n1)/smaps_rollup"; }

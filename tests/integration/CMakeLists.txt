@@ -29,8 +29,10 @@ endforeach()
 # long it takes (see tests/README.md). A script may have several lines, each with a name and arguments:
 #   # Test: functional, 40 s
 #   # Test old_release_0_1: slow, 200 s: 2b36ae86
-file(GLOB required CONFIGURE_DEPENDS *.sh journeys/*.sh timing/*.sh)
-list(FILTER required EXCLUDE REGEX "/lib\\.sh$")
+set(folders adopt backup container data deploy guides image install journeys monitor network node operator route standby timing)
+list(TRANSFORM folders APPEND /*.sh OUTPUT_VARIABLE patterns)
+file(GLOB required CONFIGURE_DEPENDS *.sh ${patterns})
+list(FILTER required EXCLUDE REGEX "/(lib|guides/images)\\.sh$")
 file(GLOB optional CONFIGURE_DEPENDS api/*.sh ../*/run)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${required} ${optional})
 set(tiers "journey|functional|threads|timing|slow")

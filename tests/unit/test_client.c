@@ -590,7 +590,7 @@ static int read_bad_file(void *arg, const char *path, size_t max, char **ret, si
 	return 0;
 }
 
-/* The callback collects its messages, so that the page can show them. integration/ways_in.sh has the rest. */
+/* The callback collects its messages, so that the page can show them. integration/install/ways_in.sh has the rest. */
 static void check_preparation(const struct dashboard_config *config)
 {
 	struct dashboard_deploy deploy = {{.files = (const char *[]){"s.yml"},

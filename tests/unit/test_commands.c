@@ -646,10 +646,10 @@ static const char *const tested_elsewhere[] = {
 	"compose cp --all",          /* see tests/compare/life */
 	"compose cp --archive",      /* as for cp */
 	"compose events --until",    /* never exits without it */
-	"image build --ssh",         /* needs an agent; see tests/integration/build_sources.sh */
-	"cp --archive",              /* affects only files; see test_copy */
-	"up --verbose",              /* see tests/integration/quiet.sh */
-	"stack rollback --yes",      /* these need a terminal; see tests/integration/risks.sh */
+	"image build --ssh",    /* needs an agent; see tests/integration/image/build_sources.sh */
+	"cp --archive",         /* affects only files; see test_copy */
+	"up --verbose",         /* see tests/integration/deploy/quiet.sh */
+	"stack rollback --yes", /* these need a terminal; see tests/integration/data/risks.sh */
 	"volume carry --yes",
 };
 

@@ -2,7 +2,7 @@
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/no_fsync.c
 /*
  * Walks the table of commands in a project's folder, and tries each kind of name in each placeholder.
- * The commands are only resolved here. data/commands/names.txt and tests/integration/names.sh run them.
+ * The commands are only resolved here. data/commands/names.txt and tests/integration/operator/names.sh run them.
  */
 #include "base/fs.h"
 #include "base/mem.h"

@@ -441,7 +441,7 @@ static void a_webhook_keeps_its_events_through_every_fault(void **state)
 	}
 }
 
-/* A build runs git in a container, which tests/integration/outages.sh covers. */
+/* A build runs git in a container, which tests/integration/image/outages.sh covers. */
 static void the_complaints_of_git_are_understood(void **state)
 {
 	(void)state;

@@ -1,6 +1,6 @@
 // links: control
 // with: lib/msg_text.c
-/* Tests when another user is a risk to a service's data. integration/risks.sh follows the advice. */
+/* Tests when another user is a risk to a service's data. integration/data/risks.sh follows the advice. */
 #include "proto/data/access.h"
 #include "tests/unit/risk_fixture.h"
 

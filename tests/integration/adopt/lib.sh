@@ -152,7 +152,7 @@ page_examples() { sed -nE '/^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$repo_dir/d
 untested_examples() { # prints the page's commands that no test passes to `documented`
 	local line
 	page_examples | grep -v '^[a-z-]* = ' | while read -r line; do
-		grep -qF "documented '$line'" "$integration_dir"/adopt*.sh || echo "$line"
+		grep -qF "documented '$line'" "$integration_dir"/adopt/adopt*.sh || echo "$line"
 	done
 }
 documented() { eval "laptop ${1#swarmctl }"; } # LINE: runs a command of the page on the laptop

@@ -6,8 +6,8 @@ set -uo pipefail
 LAB=${LAB:-database}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
-# shellcheck source=tests/integration/volume/lib.sh
-. "$integration_dir/volume/lib.sh"
+# shellcheck source=tests/integration/data/volume/lib.sh
+. "$integration_dir/data/volume/lib.sh"
 
 start_lab 2 1
 echo "a long password" >"$work_dir/password"

@@ -7,8 +7,8 @@ set -uo pipefail
 LAB=${LAB:-site}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
-# shellcheck source=tests/integration/http/lib.sh
-. "$integration_dir/http/lib.sh"
+# shellcheck source=tests/integration/route/http/lib.sh
+. "$integration_dir/route/http/lib.sh"
 
 mkdir -p "$work_dir/site/prices" && cd "$work_dir/site" || exit
 echo "tea 3" >prices/index.html

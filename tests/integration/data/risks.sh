@@ -1,0 +1,248 @@
+#!/bin/bash
+# Test: functional, 130 s
+# Edits that would hide a project's data, or give it a second writer or another major version (docs/operate/risks.md).
+# Each is named before anything changes, and the printed commands bring the files back.
+# shellcheck disable=SC2317
+set -uo pipefail
+LAB=${LAB:-risks}
+# shellcheck source=tests/integration/lib.sh
+. "$(dirname "$(readlink -f "$0")")/../lib.sh"
+mkdir "$work_dir/images" "$work_dir/shop" && cd "$work_dir/shop" || exit
+export SWARM_MONITOR=0s
+
+registry=192.168.77.250:5000
+publish() { # NAME LINES: leaves no copy on the node
+	printf 'FROM busybox\n%b\n' "$2" >"$work_dir/images/Dockerfile" &&
+		ctl n1 image build -t "$registry/$1" "$work_dir/images" &&
+		ctl n1 image push "$registry/$1" && ctl n1 image rm "$registry/$1"
+}
+write_project() { # NAME SERVICE...: each is a line of YAML
+	printf 'name: %s\n' "$1"
+	echo 'x-app: &app {image: busybox, init: true, restart: always, command: sleep 1d, network_mode: none}'
+	echo 'volumes: {queue: {}, jobs: {}, rows: {}, blank: {}, blank2: {}}'
+	echo 'services:'
+	printf '  %s\n' "${@:2}"
+} >compose.yaml
+up() { laptop up -d --remove-orphans --timeout 40s "$@"; }
+inside() { laptop exec "$1" sh -c "$2"; } # SERVICE SCRIPT
+task_ids() { laptop stack ps -q --filter desired-state=running "$1" | sort; }
+remember() { "$@" >"$work_dir/said" 2>&1 || { cat "$work_dir/said" && false; }; } # COMMAND...
+was_told() { grep -E -e "$1" "$work_dir/said" || { cat "$work_dir/said" && false; }; }
+refuses() { remember exits_with 7 "$@" && was_told "$risk"; } # COMMAND...: must name $risk
+follow_advice() { # PATTERN: runs each of the commands in the last output that match it
+	local command
+	was_told "$1" >/dev/null || return
+	grep -oE -e "$1" "$work_dir/said" | sort -u | while read -r command; do
+		eval "laptop ${command#swarmctl }" </dev/null || exit
+	done
+}
+carry_command='swarmctl volume carry [^ ")]+'
+at_terminal() { python3 "$integration_dir/drive_terminal.py" "$1" "$lab_script" laptop "${@:2}"; } # DIALOG ARGS...
+start_lab 2 1
+ctl n1 node update --availability pause n1 >/dev/null
+
+echo "== a service is renamed along with its volume"
+write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
+check "the project is deployed" up
+check "it has jobs" inside shop_redis 'echo 239 >/data/jobs'
+tasks=$(task_ids shop)
+write_project shop 'jobs: {<<: *app, volumes: ["jobs:/data"]}'
+risk='hidden-data: .*shop_queue'
+check "the plan names the risk" output_matches "$risk" up --dry-run
+check "a script can refuse it" refuses up --refuse-risks
+check "so can a person" output_is "" exits_with 1 at_terminal $'expect [c]arry\nexpect \\r\\x1b[K(going on in\ntype n\\n\nexpect nothing was changed' up -d --remove-orphans
+check "nothing has changed" output_is "$tasks" task_ids shop
+check "the person has it carried" at_terminal $'expect [c]arry\ntype c\\n' up -d --remove-orphans
+check "the jobs are there" output_is 239 inside shop_jobs 'cat /data/jobs'
+
+echo "== a rollback returns to older data"
+check "more jobs arrive" inside shop_jobs 'echo 240 >/data/jobs'
+risk='hidden-data: .*shop_jobs'
+check "it can be refused" refuses laptop stack rollback --refuse-risks shop
+check "--yes asks nothing" at_terminal 'expect warning: this rollback has a risk' stack rollback --yes shop
+check "status says what was left behind" remember despite_alerts laptop status
+check "its command works" follow_advice "$carry_command"
+check "the later jobs are back" output_is 240 inside shop_redis 'cat /data/jobs'
+check "status is content" output_lacks 'volume carry' despite_alerts laptop status
+
+echo "== a second writer"
+write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
+risk='second-writer: .*shop_queue'
+check "up names it" refuses up --scale redis=2 --refuse-risks
+check "so does scale" refuses laptop compose scale --refuse-risks redis=2
+check "and so does a run of the service itself" refuses laptop compose run -d --refuse-risks redis
+check "but not a run of another command" laptop compose run --rm -T --refuse-risks redis true
+check "there is one task" has_running_tasks n1 shop_redis 1
+check "the advice shows the mark" was_told 'x-swarm-data: shared'
+write_project shop 'redis: {<<: *app, volumes: [{type: volume, source: queue, target: /data, x-swarm-data: shared}]}'
+check "which ends the risk" up --dry-run --scale redis=2 --refuse-risks
+
+echo "== a guess"
+write_project shop "store: {<<: *app, image: $registry/store, volumes: [\"blank:/data\"]}"
+check "another program is published" publish store 'ENV STORE=1'
+risk='hidden-data: .*shop_queue'
+check "a service that may take another's place can be refused" refuses up --refuse-risks
+check "but it draws no question" at_terminal 'expect warning: this deploy has a risk' up -d --remove-orphans
+check "status only remarks on the data" output_matches 'shop_queue' laptop status
+write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
+check "the first service returns" up
+
+echo "== a release in two commands"
+check "the project is taken down" laptop down
+write_project shop 'redis: {<<: *app, volumes: ["blank2:/data"]}'
+check "a migration on a renamed volume is named" refuses laptop compose run --rm -T --refuse-risks redis true
+check "a script is warned, and migrates" remember laptop compose run --rm -T redis sh -c 'echo schema >/data/file'
+check "the deploy after it is still refused" refuses up --refuse-risks
+write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
+check "the earlier name is no risk" up --refuse-risks
+
+echo "== a forgotten file"
+echo 'services: {redis: {x-http: {host: shop.test, port: 80, certificate: none}, network_mode: !reset null, command: httpd -f}}' >prod.yaml
+check "a second file adds a route" up -f compose.yaml -f prod.yaml
+risk='missing-file: .*prod.yaml'
+check "a deploy without it is named" refuses up --refuse-risks
+check "it is made all the same" up
+check "and rolled back" laptop stack rollback shop
+check "the file is still missed" refuses up --refuse-risks
+mkdir context && echo 'FROM busybox' >context/Dockerfile
+echo 'services: {built: {build: context, init: true, command: sleep 1d, network_mode: none}}' >built.yaml
+check "a person is asked before a build" exits_with 1 at_terminal $'expect missing-file\nexpect countdown\ntype n\\n\nexpect nothing was changed' up -d -f compose.yaml -f built.yaml
+check "which has not run" output_lacks shop-built ctl n1 image ls
+check "the project goes" laptop down -v
+
+echo "== a project gets another name"
+mkdir uploads
+site='web: {<<: *app, volumes: ["rows:/data", "./uploads:/uploads"]}'
+write_project old "$site"
+check "it is deployed" up
+check "it has rows and uploads" inside old_web 'echo row >/data/file; echo photo >/uploads/file'
+write_project new "$site"
+check "while the old one runs, there is a warning" output_matches 'deployed stack old.*--carry old_rows=new_rows' up --dry-run
+check "the old one is removed" laptop stack rm old
+check "a script is warned, and goes on" remember up
+check "of its volume" was_told 'hidden-data: .*old_rows'
+check "and of its folder" was_told 'hidden-data: .*old:./uploads'
+check "its advice shows both sides" follow_advice 'swarmctl stack data [a-z]+'
+check "with a choice for each" remember laptop stack data new
+check "and with their sizes and writers" was_told 'left behind +old_rows +[0-9.]+k?B +[0-9]+ [a-z]+ ago +busybox'
+check "the printed commands work" follow_advice "$carry_command"
+check "the files are back" output_is $'row\nphoto' inside new_web 'cat /data/file /uploads/file'
+check "it is taken down" laptop down
+write_project third "$site"
+check "pairs rename it at once" output_lacks 'warning' up --carry new_rows=rows --carry new:./uploads=./uploads
+check "with its files" output_is $'row\nphoto' inside third_web 'cat /data/file /uploads/file'
+check "it is taken down too" laptop down
+mkdir ../larger && cd ../larger && rm -r ../shop || exit
+write_project larger "$site" 'a: {<<: *app}' 'b: {<<: *app}'
+check "a project that only has such a service too is another" output_lacks 'third' up --dry-run --refuse-risks
+
+echo "== an image's VOLUME"
+mkdir ../db && cd ../db || exit
+check "version 17 is published" publish postgres 'ENV PG_MAJOR=17\nVOLUME /pg/data'
+db="db: {<<: *app, image: $registry/postgres"
+write_project db "$db, volumes: [\"rows:/pg/data\"]}"
+check "it is deployed" up
+check "it has tables" inside db_db 'echo tables >/pg/data/file'
+write_project db "$db, volumes: [\"rows:/pg\"]}"
+check "the mount moves up" up
+check "the tables stay, as under Compose" output_is tables inside db_db 'cat /pg/data/file'
+check "it goes" laptop down -v
+write_project db "$db}"
+check "it is deployed with an anonymous volume" up
+check "it has tables again" inside db_db 'echo tables >/pg/data/file'
+check "it is taken down" laptop down
+check "up warns" remember up
+check "of the anonymous volume" was_told 'hidden-data: '
+check "and of the mark for scratch space" was_told 'x-swarm-data: scratch'
+check "the choices are listed" remember laptop stack data db
+check "the printed command works" follow_advice "$carry_command"
+check "the tables are back" output_is tables inside db_db 'cat /pg/data/file'
+check "the tag moves to version 18" publish postgres 'ENV PG_MAJOR=18\nVOLUME /pg'
+risk='major-version: .*17.*18'
+check "the version is named" refuses up --refuse-risks
+check "and so is the VOLUME that is gone" was_told 'hidden-data: '
+check "the database is as it was" output_is tables inside db_db 'cat /pg/data/file'
+check "it goes" laptop down -v
+
+echo "== a variable in the image line"
+check "version 16 is published" publish postgres:16 'ENV PG_MAJOR=16'
+check "so is version 17" publish postgres:17 'ENV PG_MAJOR=17'
+write_project db "db: {<<: *app, image: \"$registry/postgres:\${PG:-17}\", volumes: [\"rows:/pg\"]}"
+PG=16 check "the variable chooses the first" up
+check "it has tables" inside db_db 'echo tables >/pg/file'
+risk='major-version: .*16.*17'
+check "a deploy that lacks the variable is named" refuses up --refuse-risks
+check "it goes" laptop down -v
+
+echo "== a carry gives a program another version's files, which were on another node"
+server() { # VERSION VOLUME
+	echo "db: {<<: *app, volumes: [\"$2:/pg\"], environment: {V: $1}, deploy: {update_config: {monitor: 3s}},
+    command: [sh, -c, '[ -e /pg/version ] || echo \$\$V >/pg/version; grep \$\$V /pg/version && exec sleep 1d']}"
+}
+write_project db "$(server 15 rows)"
+check "version 15 is deployed" up
+check "its node is paused" ctl n1 node update --availability pause n2
+check "the other one is not" ctl n1 node update --availability active n1
+write_project db "$(server 16 blank)"
+check "version 16 gets a new volume" up --yes
+check "it has new rows" inside db_db 'echo new >/pg/file'
+check "both nodes take tasks" ctl n1 node update --availability active n2
+check "the carry fails" remember exits_with 5 laptop volume carry --yes db_rows
+check "it advises no rollback" output_is "" sed -n /rollback/p "$work_dir/said"
+undo_command='swarmctl stack undo db d[0-9]+'
+check "it prints the way back" was_told "$undo_command"
+check "so does the status" output_matches "To return db to its data .*: $undo_command" not laptop status
+sed -i '/stack undo/s/$/ --yes/' "$work_dir/said"
+check "that command works" follow_advice "$undo_command --yes"
+check "the new rows are back" within 20 output_is new inside db_db 'cat /pg/file'
+check "the update that had paused is no problem any more" within 20 laptop status
+check "it goes" laptop down -v
+ctl n1 node update --availability pause n1 >/dev/null
+
+echo "== another user"
+mkdir ../users && cd ../users || exit
+check "an image that runs as root is published" publish tool:1 'ENV V=1'
+check "the next one has a user of its own" publish tool:2 'RUN echo app:x:1500:1500::/:/bin/sh >>/etc/passwd\nUSER app'
+mounts='volumes: ["rows:/data", "./files:/files", "jobs:/read:ro"]'
+write_project users "app: {<<: *app, image: $registry/tool:1, $mounts}" 'db: {<<: *app, volumes: ["queue:/data", /own]}'
+check "the first is deployed" up
+check "root writes" inside users_app 'echo row | tee /data/log /files/log'
+check "another service has dropped its privileges" inside users_db 'mkdir /data/pg /data/lost+found; echo row >/data/pg/log; chown -R 999 /data/pg; chmod 700 /data/*'
+write_project users "app: {<<: *app, image: $registry/tool:2, $mounts}" 'db: {<<: *app, volumes: ["queue:/data", /own]}'
+risk='unwritable-data: .*from user root to app, .*users_rows.*/data/log belongs to 0:0, with mode 644'
+check "the image's user is named" refuses up --refuse-risks
+check "also for the folder" was_told 'unwritable-data: .*users:./files'
+check "the advice stops the service" follow_advice 'swarmctl compose stop [^"]+'
+check "and changes the owner" follow_advice 'swarmctl compose run [^"]+'
+check "that ends the risk" up --refuse-risks
+check "the new user writes" inside users_app 'echo row | tee -a /data/log /files/log /data/new'
+write_project users "app: {<<: *app, image: $registry/tool:2, $mounts}" 'db: {<<: *app, user: "999", volumes: ["queue:/data", /own]}'
+check "a user who owns the files is no risk" up --dry-run --refuse-risks
+check "root writes to an anonymous volume" inside users_db 'echo row >/own/log'
+risk='unwritable-data: .*from user root to 999, .*/own/log'
+check "then that user is named" refuses up --refuse-risks
+check "the advice works in the running container" follow_advice 'swarmctl exec [^"]+'
+check "and ends the risk" up --refuse-risks
+check "the project is taken down" laptop down
+write_project users "app: {<<: *app, image: $registry/tool:2, user: nobody, $mounts}"
+risk='unwritable-data: .*from user app to nobody'
+check "its user is remembered" refuses up --refuse-risks
+check "it goes" laptop down -v
+
+echo "== false alarms"
+mkdir -p ../app/conf && cd ../app || exit
+echo setting >conf/file
+cp -r conf conf2
+check "an image has modules" publish app 'ENV NODE_VERSION=20.1.0\nRUN mkdir /modules && echo code >/modules/lib.js\nVOLUME /modules'
+app="app: {<<: *app, image: $registry/app, volumes:"
+write_project app "$app [\"blank:/empty\", \"./conf:/conf\"]}" 'cache: {<<: *app, volumes: ["rows:/data"]}'
+check "it is deployed" up --refuse-risks
+check "one service has data" inside app_cache 'echo row >/data/file'
+write_project app "$app [\"blank2:/empty\", \"./conf2:/conf\"]}"
+check "an empty volume, a sent folder and a removed service are no risk" up --refuse-risks
+check "it is taken down" laptop down
+check "nor is a volume with only the image's files" up --refuse-risks
+check "it goes" laptop down -v
+
+cd /
+finish_test
