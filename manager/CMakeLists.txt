@@ -1,11 +1,11 @@
 sw_library(store DIR store DEPS base proto condition)
-sw_library(overview DIR overview DEPS deploy store sched groups)
+sw_library(overview DIR overview DEPS deploy store sched groups sites)
 sw_library(data DIR data DEPS deploy store)
 sw_library(sched DIR sched DEPS store data)
 sw_library(orch DIR orch DEPS store)
 sw_library(groups DIR volumes DEPS deploy store sched)
 sw_library(alloc DIR alloc DEPS store)
-sw_library(sites DIR http DEPS store certs)
+sw_library(sites DIR http DEPS condition store certs)
 sw_library(certs DIR certs DEPS store pki)
 sw_library(leader DIR leader DEPS store sched orch alloc sites groups scope)
 sw_library(consensus DIR consensus DEPS base store pki

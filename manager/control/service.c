@@ -658,6 +658,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 		s->rolled_back_spec = take_ptr(&replaced);
 	report_as_rollback(s, store_tx_now(tx));
 	review_change(tx, s, &reply->warnings, &reply->n_warnings);
+	http_add_warnings(tx, &s->id, 1, &reply->warnings, &reply->n_warnings);
 	return 0;
 }
 

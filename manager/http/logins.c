@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/http/site.h"
+#include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/container/compose_container.h"
 #include "proto/msg.h"
@@ -131,4 +132,35 @@ void logins_complete_site(const struct store_tx *tx, Pb__HttpSite *site)
 		for (size_t k = 0; k < sw_strv_len(trusted); k++)
 			msg_add_str(&rule->reserved_headers, &rule->n_reserved_headers, trusted[k]);
 	}
+}
+
+char *logins_find_outage(const struct store *store, const Pb__HttpRule *rule)
+{
+	const Pb__HttpAuth *auth = rule->auth;
+	struct store_iter it = {0};
+	const char *closed = NULL;
+	bool is_coming = false;
+
+	if (auth == NULL || auth->service_id == 0) /* the site has a problem for the latter */
+		return NULL;
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(store, auth->service_id, &it)) != NULL;) {
+		if (!task_counts_as_replica(t) || task_is_stopped(t))
+			continue;
+		if (task_closed_port(t) != NULL &&
+		    task_closed_port_number(t) == http_auth_port(auth))
+			closed = task_closed_port(t);
+		else
+			is_coming = true;
+	}
+	if (is_coming)
+		return NULL;
+	if (closed != NULL)
+		return sw_asprintf(
+			"its login at %s does not answer, so check the port in that URL: "
+			"in %s, %s",
+			auth->url, auth->service, closed);
+	return sw_asprintf("its authenticator %s has no running task, so no visitor can pass: "
+			   "start that service",
+			   auth->service);
 }

@@ -16,3 +16,8 @@ const Pb__Service *logins_find_authenticator(const struct store_tx *tx, const ch
  * missing keeps the ID 0, with which the nodes let nobody pass, and gives the site a problem.
  */
 void logins_complete_site(const struct store_tx *tx, Pb__HttpSite *site);
+/**
+ * Says why the rule's authenticator can't answer, as far as its tasks show, or returns NULL. One that
+ * is only between two tasks counts as able. The caller frees the result.
+ */
+char *logins_find_outage(const struct store *store, const Pb__HttpRule *rule);

@@ -14,10 +14,12 @@ enum { HOSTS_MAX = 5, VALUE_MAX = 4096 };
 
 /* What another proxy was told, as text that has not been checked. */
 struct foreign_route {
-	const char *origin; /* completes "nothing here reads" */
+	const char *origin; /* completes "Swarm does not read" */
 	const char *hosts;  /* separated by commas or spaces */
 	const char *path, *port, *protocol;
+	const char *https_method; /* as nginx-proxy names them */
 	bool strips;
+	bool is_internal; /* only private addresses may visit */
 };
 
 static const Pb__ContainerSpec *container_of_spec(const Pb__ServiceSpec *spec)
@@ -53,15 +55,19 @@ static struct foreign_route read_foreign_route(const Pb__ServiceSpec *spec)
 	const char *upstreams = label(spec, "caddy.reverse_proxy"); /* such as {{upstreams 80}} */
 
 	if (*variable(c, "VIRTUAL_HOST") != 0)
-		return (struct foreign_route){.origin = "VIRTUAL_HOST, which is for nginx-proxy",
-					      .hosts = variable(c, "VIRTUAL_HOST"),
-					      .path = variable(c, "VIRTUAL_PATH"),
-					      .port = variable(c, "VIRTUAL_PORT"),
-					      .protocol = variable(c, "VIRTUAL_PROTO"),
-					      .strips = sw_streq(variable(c, "VIRTUAL_DEST"), "/")};
+		return (struct foreign_route){
+			.origin = "VIRTUAL_HOST, which is for nginx-proxy",
+			.hosts = variable(c, "VIRTUAL_HOST"),
+			.path = variable(c, "VIRTUAL_PATH"),
+			.port = variable(c, "VIRTUAL_PORT"),
+			.protocol = variable(c, "VIRTUAL_PROTO"),
+			.https_method = variable(c, "HTTPS_METHOD"),
+			.is_internal = sw_streq(variable(c, "NETWORK_ACCESS"), "internal"),
+			.strips = sw_streq(variable(c, "VIRTUAL_DEST"), "/")};
 	return (struct foreign_route){.origin = "Caddy's labels",
 				      .hosts = *upstreams != 0 ? label(spec, "caddy") : "",
 				      .path = "",
+				      .https_method = "",
 				      .port = upstreams + strcspn(upstreams, "0123456789"),
 				      .protocol =
 					      strstr(upstreams, "https") != NULL ? "https" : ""};
@@ -84,6 +90,12 @@ static bool append_entry(struct sw_buf *out, const struct foreign_route *f, cons
 		sw_buf_addf(out, ", protocol: https");
 	if (f->strips && *route->path != 0)
 		sw_buf_addf(out, ", strip: true");
+	if (sw_streq(f->https_method, "noredirect"))
+		sw_buf_addf(out, ", plain: true");
+	if (sw_streq(f->https_method, "nohttps"))
+		sw_buf_addf(out, ", certificate: none");
+	if (f->is_internal)
+		sw_buf_addf(out, ", allow: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16]");
 	sw_buf_addf(out, "}");
 	return true;
 }
@@ -93,14 +105,12 @@ static char *new_entries(const struct foreign_route *f)
 {
 	sw_auto(sw_buf) struct sw_buf entries = SW_BUF_INIT(VALUE_MAX);
 	sw_autofree char *list = sw_strndup(f->hosts, strnlen(f->hosts, VALUE_MAX));
-	bool speaks_http = *f->protocol == 0 || sw_streq(f->protocol, "http") ||
-			   sw_streq(f->protocol, "https");
 
 	for (char *space = list; (space = strchr(space, ' ')) != NULL;)
 		*space = ',';
 	sw_autostrv char **hosts = traefik_split_list(list);
 
-	if (!speaks_http || hosts == NULL || sw_strv_len(hosts) > HOSTS_MAX)
+	if (hosts == NULL || sw_strv_len(hosts) > HOSTS_MAX)
 		return NULL;
 	for (char **host = hosts; *host != NULL; host++)
 		if (!append_entry(&entries, f, sw_skip_prefix(*host, "https://") ?: *host))
@@ -114,16 +124,18 @@ char *other_proxies_suggest_route(const Pb__ServiceSpec *spec)
 
 	if (*f.hosts == 0)
 		return NULL;
+	if (*f.protocol != 0 && !sw_streq(f.protocol, "http") && !sw_streq(f.protocol, "https"))
+		return sw_asprintf("Swarm does not read %s, and its routes speak only HTTP to a "
+				   "container: keep that proxy, or put a web server with x-http in "
+				   "front of this service",
+				   f.origin);
 	sw_autofree char *entries = new_entries(&f);
 
-	if (entries == NULL)
-		return sw_asprintf(
-			"Swarm does not read %s. To serve the service without that proxy, "
-			"give it a route, such as: x-http: app.example.com:80",
-			f.origin);
-	return sw_asprintf("Swarm does not read %s. To serve the service without that proxy, add: "
-			   "x-http: [%s]",
-			   f.origin, entries);
+	return sw_asprintf("Swarm does not read %s. To serve the service without that proxy, add a "
+			   "route, along with any password or list of addresses that the proxy has "
+			   "for it%s: x-http: [%s]",
+			   f.origin, entries != NULL ? "" : ". For example",
+			   entries ?: "app.example.com:80");
 }
 
 /* Returns the value if the word is PREFIX, an entry point's name and SUFFIX, in any case. */

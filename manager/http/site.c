@@ -328,7 +328,8 @@ Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec
 	if (spec->n_http == 0)
 		traefik_add_rules(site, spec, context);
 	else if (reads_labels)
-		site_add_problem(site, "x-http replaces its Traefik labels, passwords included");
+		site_add_problem(
+			site, "x-http replaces its Traefik labels, passwords and logins included");
 	refuse_newer_rules(context->cluster, site);
 	name_cookies(site, spec->name);
 	if (site_find_obstacle(context->tx, spec) != NULL) {

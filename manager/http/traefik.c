@@ -437,6 +437,24 @@ void traefik_share_ranks(struct traefik_ranks *ranks, const Pb__ServiceSpec *spe
 	}
 }
 
+/* Returns a label that speaks of middlewares in a place where nobody reads it, or NULL. */
+static const char *find_stray_middleware(const struct traefik_labels *labels)
+{
+	static const char *const places[] = {TRAEFIK_ROUTERS, TRAEFIK_MIDDLEWARES, TRAEFIK_SERVICES,
+					     "tcp."};
+
+	for (size_t i = 0; i < labels->map.n_entries; i++) {
+		const char *key = labels->map.entries[i].key;
+		bool is_read = false;
+
+		for (size_t k = 0; k < SW_COUNT(places); k++)
+			is_read |= sw_skip_prefix(key, places[k]) != NULL;
+		if (!is_read && strstr(key, "middleware") != NULL)
+			return key;
+	}
+	return NULL;
+}
+
 void traefik_add_rules(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
 		       const struct site_context *context)
 {
@@ -452,6 +470,16 @@ void traefik_add_rules(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
 			site_add_problem(site, "%s", unsupported[i].what);
 	traefik_labels_read(&labels, spec);
 	add_routers(site, spec, &labels, context);
+	/* Such a slip would take a guard away, and Traefik does not serve the container either. */
+	if (find_stray_middleware(&labels) != NULL && site->n_rules > 0) {
+		site_refuse_all(site);
+		site_add_problem(site,
+				 "no router is served, because the label traefik.%.100s may be a "
+				 "misspelled guard: expected traefik." TRAEFIK_ROUTERS
+				 "NAME.middlewares, or traefik." TRAEFIK_MIDDLEWARES
+				 "NAME.TYPE.OPTION",
+				 find_stray_middleware(&labels));
+	}
 	/* Whether Traefik would serve them depends on a setting that we can't see. */
 	if (!traefik_is_enabled(&labels) && site->n_rules > 0) {
 		site_refuse_all(site);

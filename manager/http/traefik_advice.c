@@ -22,8 +22,9 @@ static const struct {
 	{"forwardauth.authresponseheadersregex",
 	 "list the headers in forwardauth.authresponseheaders"},
 	{"forwardauth.tls.", "remove it, and ask the authenticator at http://SERVICE:PORT/"},
-	{"forwardauth.", "remove it: Swarm understands address, authresponseheaders, "
-			 "authrequestheaders and trustforwardheader"},
+	{"forwardauth.",
+	 "correct its spelling, or remove it: Swarm understands address, authresponseheaders, "
+	 "authrequestheaders and trustforwardheader"},
 	{"headers.accesscontrol", "let the application answer for CORS, or set fixed values with "
 				  "headers.customresponseheaders"},
 	{"headers.ssl", "remove it: plain requests are redirected to HTTPS without it"},
@@ -39,6 +40,7 @@ static const struct {
 	{"loadbalancer.serverstransport", "remove it: a container's certificate is never verified"},
 	{"loadbalancer.responseforwarding.",
 	 "remove it: each piece of a response is passed on at once"},
+	{"mid", "did you mean \"middlewares\"?"},
 	{"observability.", "remove it: \"swarmctl update --http-log\" sets the log for all routes"},
 	{"ratelimit.", "use x-http with \"rate\", such as rate: 100/m"},
 	{"replacepath", "use stripprefix or redirectregex"},
@@ -46,7 +48,8 @@ static const struct {
 	{"stripprefixregex.", "list the paths in stripprefix.prefixes"},
 	{"tls.options",
 	 "remove it if TLS 1.2 and 1.3 without client certificates will do, or " OWN_PROXY},
-	{"", "remove it, or " OWN_PROXY},
+	{"", "check its spelling. If it guards the site, use basicauth, forwardauth or ipallowlist "
+	     "instead, or " OWN_PROXY ". Otherwise remove it"},
 };
 
 int traefik_refuse(const char *option, struct sw_error *err)

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/history.h"
+#include "manager/http/logins.h"
 #include "manager/overview/internal.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/history_view.h"
@@ -57,6 +58,22 @@ static void check_certificates(struct survey *sv, const Pb__Service *s, const Pb
 		survey_add(sv, p);
 }
 
+static void check_logins(struct survey *sv, const Pb__Service *s, const Pb__HttpSite *site)
+{
+	for (size_t i = 0; i < site->n_rules; i++) {
+		sw_autofree char *outage = logins_find_outage(sv->store, site->rules[i]);
+
+		if (outage == NULL)
+			continue;
+		Pb__Problem *p = new_problem(PROBLEM_ROUTE_REFUSED, s);
+
+		problem_add_detail(p, "%s%s is closed: %s.", site->rules[i]->host,
+				   site->rules[i]->path, outage);
+		survey_add(sv, p);
+		return;
+	}
+}
+
 static void check_refused_routes(struct survey *sv, const Pb__Service *s, const Pb__HttpSite *site)
 {
 	/* A service that is served in part is listed only for a while. */
@@ -66,8 +83,10 @@ static void check_refused_routes(struct survey *sv, const Pb__Service *s, const 
 
 	for (size_t i = 0; i < site->n_problems; i++)
 		n_harmless += site_problem_is_harmless(site->problems[i]);
-	if (site->n_problems == n_harmless || is_old_news)
+	if (site->n_problems == n_harmless || is_old_news) {
+		check_logins(sv, s, site);
 		return;
+	}
 	Pb__Problem *p = new_problem(PROBLEM_ROUTE_REFUSED, s);
 
 	p->since_ms = site->updated_ms;

@@ -150,8 +150,9 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 	[PROBLEM_ROUTE_REFUSED] = {"route-refused", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
 				   .title = "{SERVICE} is not served as it asks",
 				   .next_step = "swarmctl explain {SERVICE}",
-				   .cause = "A route or a label of the service is invalid, or "
-					    "another service already has that host and path.",
+				   .cause = "A route or a label of the service is invalid, "
+					    "another service already has that host and path, or "
+					    "its authenticator can't answer.",
 				   .remedy = "Correct the route, and deploy again.",
 				   .is_told_by_deploy = true},
 	[PROBLEM_MAINTENANCE] =

@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "manager/control/operator/visible.h"
 #include "manager/control/route/http_answers.h"
+#include "manager/http/logins.h"
 #include "manager/http/maintenance.h"
 #include "proto/msg.h"
 #include "proto/route/entry.h"
@@ -54,6 +55,7 @@ static Pb__HttpAddress *new_address(const struct store *store, const Pb__Service
 	const Pb__Certificate *stored = store_certificate(store, http_certificate_id(rule->host));
 	uint32_t port = http_entry_port(store_cluster(store), rule->secure);
 	sw_autofree char *port_text = sw_asprintf(":%u", port);
+	sw_autofree char *login_outage = logins_find_outage(store, rule);
 	Pb__HttpAddress *address = msg_new(&pb__http_address__descriptor);
 
 	address->url = sw_asprintf("%s://%s%s%s", rule->secure ? "https" : "http", rule->host,
@@ -65,6 +67,8 @@ static Pb__HttpAddress *new_address(const struct store *store, const Pb__Service
 	if (rule->action == PB__HTTP_ACTION__ACTION_MOVED)
 		msg_set_str(&address->redirect, sw_skip_prefix(target, "//") ?: target);
 	set_guards(address, rule);
+	if (login_outage != NULL)
+		msg_add_str(&address->dead_ends, &address->n_dead_ends, login_outage);
 	set_maintenance(address, s, rule);
 	if (rule->secure && stored != NULL) {
 		Pb__Certificate shown = *stored;

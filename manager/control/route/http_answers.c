@@ -158,6 +158,8 @@ static void judge_address(const struct store *store, const struct entry *entries
 	struct route_tasks tasks = http_answers_scan_tasks(store, service_id, a->port);
 	struct tally tally = {0};
 
+	if (a->n_dead_ends > 0) /* its login lets nobody get as far as the tasks */
+		return;
 	if (tasks.closed != NULL || !tasks.some_listen)
 		msg_add_str(&a->dead_ends, &a->n_dead_ends, tasks.closed ?: HTTP_NO_TASK_TEXT);
 	if (!tasks.some_listen)

@@ -126,6 +126,14 @@ rm visiting
 check "the visitors saw nothing else" wait $visitors_pid
 cat visits
 
+echo "== mistakes"
+check "status names an authenticator without a task" output_matches "dead.test is closed: its authenticator s_gone has no running task" \
+	despite_alerts ctl n1 status
+check "a wrong port is named by the update" output_matches "login is asked at port 4181, but sso_login is known to use port 4180" \
+	ctl n1 service update -d --http-add slip.test:9001,auth=http://sso_login:4181/ s_app
+check "and by explain" within 30 output_matches "http://sso_login:4181/ does not answer, so check the port" ctl n1 explain s_app
+check "the route is removed" ctl n1 service update -q --http-rm slip.test s_app
+
 echo "== the authenticator goes, and comes back"
 check "it is removed" ctl n1 stack rm sso
 check "a route of x-http is closed" within 20 output_is 503 status_of n1 https://wiki.test/ -b "$session"
