@@ -7,14 +7,14 @@ LAB=${LAB:-docs}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 list_examples() { # prints the indented lines in docs/operate; each is a command or an agent.conf setting
-	local page
+	local page sections_tested_elsewhere='Kept data|When all servers are lost|When every node is lost'
 	for page in "$repo_dir"/docs/operate/*.md; do
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
 		# Likewise, troubleshooting.sh runs those that look at the past, adopt*.sh those that need Docker,
 		# risks.sh those about risks, project_backups.sh and kept_cluster.sh those that back up a project and a cluster,
 		# lost_cluster.sh those that bring back a cluster, and databases.sh those about a command before a backup.
-		[[ $page =~ /(ports|volumes|troubleshooting|history|logs|moving|risks|project-backups|kept-cluster|lost-cluster|databases).md$ ]] ||
-			sed -nE '/^## Back up volumes/,/^## A cluster backup/d; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
+		[[ $page =~ /(ports|volumes|troubleshooting|history|logs|moving|risks|backup|databases).md$ ]] ||
+			sed -nE "/^#+ ($sections_tested_elsewhere)\$/,/^#/d"'; /^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
 untested_commands() { # prints the commands that appear neither in this file nor in tests/machines/run
@@ -73,7 +73,7 @@ check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only alert
 check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only alert,registry.newer_image'
 check_doc_example n1 'swarmctl update --webhook-rm WEBHOOK'
 
-echo "== data.md"
+echo "== data.md and recovery.md"
 cat >compose.yaml <<'YAML'
 services:
   db:
@@ -129,7 +129,7 @@ check "the project is reset" output_matches "is kept as seeded:./data.kept-" lap
 check "the project is removed" laptop down
 cd "$work_dir" || exit 1
 
-echo "== backup.md"
+echo "== recovery.md"
 check_doc_example n1 'swarmctl cluster backup cluster.backup' my-passphrase
 check_doc_example n2 'swarmctl cluster backup --check cluster.backup' my-passphrase
 mkdir daily && touch daily/daily-200001{10..29}.backup
