@@ -156,7 +156,7 @@ while read -r command; do
 	[[ $command != *restore* ]] || within 60 output_is 1 eval "ctl n1 node ls | grep -c Ready"
 	# shellcheck disable=SC2086
 	check "$command" ctl n1 ${command#swarmctl }
-done < <(sed -n '/^### When every node is lost/,/^#/s/^    \(swarmctl .*\)/\1/p' "$repo_dir/docs/operate/recovery.md" | grep -v 'swarmctl up')
+done < <(sed -n '/^### Restore the projects too/,/^#/s/^    \(swarmctl .*\)/\1/p' "$repo_dir/docs/operate/recovery.md" | grep -v 'swarmctl up')
 check "the application is back" within 30 is_writing_on n1
 check "with its data" output_is last in_db 'cat /data/note'
 check "which is of one instant" started_from_one_instant
