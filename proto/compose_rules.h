@@ -1,6 +1,6 @@
 /**
  * Marks a service with the rules that its file was read by: Compose's rules or mixed rules. Stack
- * rules set no label. docs/up.md defines all three.
+ * rules set no label. docs/stacks.md defines all three.
  */
 #pragma once
 

@@ -315,7 +315,7 @@ static int roll_back_with_kept_parts(struct deploy *d, const char *ref, uint64_t
 	if (rc != SW_EPRECOND || strstr(err->msg, PHRASE_IMAGE_IS_MISSING) == NULL)
 		return rc;
 	if (d->intent->is_dry_run) {
-		reporter_warn(d->out, "if a backup target keeps the cluster, the rollback itself "
+		reporter_warn(d->out, "if a backup target has a saved cluster, the rollback itself "
 				      "first looks for the image there");
 		return rc;
 	}

@@ -66,7 +66,7 @@ static void convert_auth(struct converter *c, Pb__HttpRoute *route, const struct
 	struct http_auth_url url;
 	struct sw_error err;
 
-	if (node == NULL)
+	if (yaml_get(node, "url") == NULL) /* the schema has reported it, if `auth` is there */
 		return;
 	sw_automsg Pb__HttpAuth *auth = msg_new(&pb__http_auth__descriptor);
 

@@ -220,7 +220,7 @@ static void alert_about_older_primary(const struct survey *v)
 	bool can_promote = group_has_complete_half(v->g);
 
 	sw_buf_addf(&b,
-		    "%s has older data than it had before, as after a restore from a snapshot. "
+		    "%s has older data than it had before, as after a restore from a server image. "
 		    "\"%s %s\" goes on with that",
 		    v->primary_name, adopt, v->primary_name);
 	if (can_promote)

@@ -40,7 +40,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		{"crash-loop", ABOUT_SERVICE, SEVERITY(FAILING), KEY_BY_SERVICE,
 		 .title = "{SERVICE} keeps failing", .next_step = "swarmctl service logs {SERVICE}",
 		 .cause = "The program exits, or turns unhealthy, each time that it is started.",
-		 .remedy = "Its last output usually names the cause. The entry ends once the "
+		 .remedy = "Its last output usually names the cause. The problem ends once the "
 			   "program has stayed up.",
 		 .is_told_by_deploy = true},
 	[PROBLEM_HOOK_FAILED] = {"hook-failed", ABOUT_SERVICE, SEVERITY(FAILING), KEY_BY_SERVICE,
@@ -77,7 +77,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .title = "{SERVICE} is slow to start", .next_step = "swarmctl explain {SERVICE}",
 		 .cause =
 			 "A task has been at one step, such as the pull of its image, for minutes.",
-		 .remedy = "The entry names the step. Check what that step waits for.",
+		 .remedy = "The report names the step. Check what that step waits for.",
 		 .is_told_by_deploy = true},
 	[PROBLEM_PORT_CLOSED] = {"port-closed", ABOUT_SERVICE, SEVERITY(FAILING), KEY_BY_SERVICE,
 				 .title = "{SERVICE} does not answer",
@@ -112,14 +112,14 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .title = "{SERVICE} was rolled back", .next_step = "swarmctl service ps {SERVICE}",
 		 .cause = "Within the last hour, a new version failed, and the earlier one was put "
 			  "back.",
-		 .remedy = "Correct the release, and deploy again. That ends the entry.",
+		 .remedy = "Correct the release, and deploy again. That ends the problem.",
 		 .is_told_by_deploy = true},
 	[PROBLEM_RUN_FAILED] =
 		{"run-failed", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_SERVICE,
 		 .title = "{SERVICE} failed in its last run",
 		 .next_step = "swarmctl service ps {SERVICE}",
 		 .cause = "The last run of a job failed within the last hour.",
-		 .remedy = "Read the output of that run. A run that succeeds ends the entry.",
+		 .remedy = "Read the output of that run. A run that succeeds ends the problem.",
 		 .is_told_by_deploy = true},
 	[PROBLEM_RUN_MISSED] = {"run-missed", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_SERVICE,
 				.title = "{SERVICE} missed a run",
@@ -146,7 +146,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 						 "missing or expires soon, and orders for it fail.",
 					.remedy =
 						"Make the name lead to the cluster, and open port "
-						"80. The entry has the answer of the authority."},
+						"80. The report has the answer of the authority."},
 	[PROBLEM_ROUTE_REFUSED] = {"route-refused", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
 				   .title = "{SERVICE} is not served as it asks",
 				   .next_step = "swarmctl explain {SERVICE}",
@@ -183,7 +183,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 				       .cause = "A task has moved to another node, and its files "
 						"have stayed on the old one.",
 				       .remedy = "Move the files if you need them. Otherwise "
-						 "dismiss the entry, which deletes nothing."},
+						 "dismiss the problem, which deletes nothing."},
 	[PROBLEM_DATA_HIDDEN] = {"data-hidden", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
 				 .title = "{SERVICE} left data behind in {VOLUME}",
 				 .next_step = "swarmctl stack data {PROJECT}",
@@ -235,7 +235,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .next_step = "swarmctl volume ls",
 		 .cause =
 			 "The file asks for a backup or a standby, but this data cannot be copied.",
-		 .remedy = "The entry says what is in the way. Change that in the file."},
+		 .remedy = "The report says what is in the way. Change that in the file."},
 	[PROBLEM_VOLUME_LEFT_OUT] =
 		{"volume-left-out", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "{VOLUME} has a {WHAT} that lacks some of its tasks' data",
@@ -260,8 +260,9 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .title = "{VOLUME} has no complete standby on {NODE} yet",
 		 .next_step = "swarmctl volume ls",
 		 .cause = "The first copy is taking longer than three periods, or keeps failing.",
-		 .remedy = "Wait if the volume is large. Otherwise remove the error that the entry "
-			   "names."},
+		 .remedy =
+			 "Wait if the volume is large. Otherwise remove the error that the report "
+			 "names."},
 	[PROBLEM_STANDBY_LATE] =
 		{"standby-late", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "{VOLUME} has a standby that is {AGE} old",
@@ -287,14 +288,14 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .title = "{VOLUME} has had no backup for {AGE}",
 		 .next_step = "swarmctl volume backup {VOLUME}",
 		 .cause = "A scheduled backup has failed, or is more than an hour overdue.",
-		 .remedy = "Remove the error that the entry names, and back up by hand."},
+		 .remedy = "Remove the error that the report names, and back up by hand."},
 	[PROBLEM_BACKUP_WARNING] =
 		{"backup-warning", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "{VOLUME} has backups in {TARGET} that need attention",
 		 .next_step = "swarmctl volume backups {VOLUME}",
 		 .cause = "The backup was written, but a later step, such as the removal of old "
 			  "backups, has failed.",
-		 .remedy = "Follow the advice in the entry. The next backup tries again."},
+		 .remedy = "Follow the advice in the report. The next backup tries again."},
 	[PROBLEM_BACKUP_IGNORED] =
 		{"backup-ignored", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "{VOLUME} has an x-backup that is not followed",
@@ -306,7 +307,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .title = "{PROJECT} has a backup that is not of one instant",
 		 .next_step = "swarmctl stack backup {PROJECT}",
 		 .cause = "The volumes of the project could not be captured together.",
-		 .remedy = "Remove the cause that the entry names, and back up again."},
+		 .remedy = "Remove the cause that the report names, and back up again."},
 	[PROBLEM_BACKUP_INCOMPLETE] =
 		{"backup-incomplete", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "{VOLUME} has an incomplete last backup",
@@ -363,13 +364,13 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .title = "{VOLUME} is on two disks, but has an error",
 		 .next_step = "swarmctl volume inspect {VOLUME}",
 		 .cause = "The data is safe, but one of the two nodes reports an error.",
-		 .remedy = "Remove the error that the entry names."},
+		 .remedy = "Remove the error that the report names."},
 	[PROBLEM_SYNC_LACKS_IMAGE] =
 		{"sync-lacks-image", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "{VOLUME} has a standby that lacks an image of its tasks",
 		 .next_step = "swarmctl volume inspect {VOLUME}",
 		 .cause = "The node of the standby could not get an image that a takeover needs.",
-		 .remedy = "Remove the error that the entry names, which is often a login for the "
+		 .remedy = "Remove the error that the report names, which is often a login for the "
 			   "registry."},
 	[PROBLEM_SYNC_FEW_MANAGERS] = {"sync-few-managers", ABOUT_VOLUME, SEVERITY(FAILING),
 				       KEY_BY_PHRASE, .title = "{VOLUME} needs three managers",
@@ -398,7 +399,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .next_step = "swarmctl backup-target ls",
 		 .cause =
 			 "The state of the cluster could not be written to a target that keeps it.",
-		 .remedy = "Remove the error that the entry names. The managers keep trying."},
+		 .remedy = "Remove the error that the report names. The managers keep trying."},
 	[PROBLEM_KEPT_STATE_LATE] =
 		{"kept-state-late", ABOUT_TARGET, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "The backup target {TARGET} is overdue for the cluster's state",
@@ -470,14 +471,14 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		{"node-no-tasks", ABOUT_NODE, SEVERITY(NODE), KEY_BY_NODES,
 		 .title = "{NODE} cannot run tasks", .next_step = "swarmctl explain {NODE}",
 		 .cause = "The disk is full, or the host lacks something that containers need.",
-		 .remedy = "Follow the advice in the entry.",
+		 .remedy = "Follow the advice in the report.",
 		 .plural = "{COUNT} nodes cannot run tasks"},
 	[PROBLEM_NODE_NO_NETWORK] =
 		{"node-no-network", ABOUT_NODE, SEVERITY(NODE), KEY_BY_NODES,
 		 .title = "{NODE} cannot set up its network",
 		 .next_step = "swarmctl explain {NODE}",
 		 .cause = "The kernel refuses the interfaces or the rules that containers need.",
-		 .remedy = "Follow the advice in the entry.",
+		 .remedy = "Follow the advice in the report.",
 		 .plural = "{COUNT} nodes cannot use their networks"},
 	[PROBLEM_NODE_CUT_OFF] = {"node-cut-off", ABOUT_NODE, SEVERITY(NODE), KEY_BY_NODES,
 				  .title = "{NODE} is cut off from the containers on other nodes",
@@ -523,13 +524,13 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		{"no-commits", ABOUT_CLUSTER, SEVERITY(QUORUM), KEY_BY_OUTAGE,
 		 .title = "Nothing can be changed now", .next_step = "",
 		 .cause = "Too many managers cannot write their logs. Tasks keep running.",
-		 .remedy = "Repair the disks that the entry names."},
+		 .remedy = "Repair the disks that the report names."},
 	[PROBLEM_MANAGER_FAULTY] =
 		{"manager-faulty", ABOUT_NODE, SEVERITY(QUORUM), KEY_BY_TITLE,
 		 .title = "{NODE} cannot store changes ({WHAT})",
 		 .next_step = "swarmctl explain {NODE}",
 		 .cause = "One manager cannot write its log, but the others go on.",
-		 .remedy = "Follow the advice in the entry before a second manager fails."},
+		 .remedy = "Follow the advice in the report before a second manager fails."},
 	[PROBLEM_MANAGERS_UNREACHABLE] =
 		{"managers-unreachable", ABOUT_CLUSTER, SEVERITY(QUORUM), KEY_BY_TITLE,
 		 .title = "{COUNT} unreachable", .next_step = "swarmctl node ls",
@@ -573,22 +574,22 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 				.title = "{NODE} {WHAT}", .next_step = "swarmctl explain {NODE}",
 				.cause = "A program of another release has reported something that "
 					 "has no code in this one.",
-				.remedy = "Follow the advice in the entry."},
+				.remedy = "Follow the advice in the report."},
 	[PROBLEM_SERVICE_OTHER] = {"service-other", ABOUT_SERVICE, SEVERITY(FAILING),
 				   KEY_BY_TROUBLE, .title = "{SERVICE} {WHAT}",
 				   .next_step = "swarmctl top --since 12h {SERVICE}",
 				   .cause = "A program of another release has reported something "
 					    "that has no code in this one.",
-				   .remedy = "Follow the advice in the entry."},
+				   .remedy = "Follow the advice in the report."},
 	[PROBLEM_ROUTE_OTHER] = {"route-other", ABOUT_ROUTE, SEVERITY(FAILING), KEY_BY_TROUBLE,
 				 .title = "{ROUTE} {WHAT}",
 				 .next_step = "swarmctl service logs --since 10m {SERVICE}",
 				 .cause = "A program of another release has reported something "
 					  "that has no code in this one.",
-				 .remedy = "Follow the advice in the entry."},
+				 .remedy = "Follow the advice in the report."},
 	[PROBLEM_LEADER_OTHER] = {"leader-other", ABOUT_LEADER, SEVERITY(QUORUM), KEY_BY_TITLE,
 				  .title = "The leader {WHAT}", .next_step = "",
 				  .cause = "A program of another release has reported something "
 					   "that has no code in this one.",
-				  .remedy = "Follow the advice in the entry."},
+				  .remedy = "Follow the advice in the report."},
 };

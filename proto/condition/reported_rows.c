@@ -71,7 +71,7 @@ const struct problem_row reported_rows[] = {
 		"Stop that program, or set another peer-port."),
 	OF_NODE("node-certificate-not-renewed", "cannot renew its certificate",
 		"The managers refuse the renewal, or the new certificate cannot be saved.",
-		"Follow the advice in the entry."),
+		"Follow the advice in the report."),
 	OF_NODE("node-certificate-invalid", "has no valid certificate",
 		"By the clock of the node, its certificate has expired or is not valid yet.",
 		"Correct the clock. The node then renews the certificate."),
@@ -104,13 +104,13 @@ const struct problem_row reported_rows[] = {
 	/* Its manager. */
 	OF_NODE("manager-not-working", "has a manager that does not work",
 		"The manager on this node does not answer its agent, which restarts it.",
-		"If the entry stays, read the agent's log."),
+		"If the problem stays, read the agent's log."),
 	OF_NODE("manager-crashed", "has had a crash of its manager",
 		"The manager crashed within the last ten minutes, and was started again.",
 		"Please report it, with the agent's log."),
 	OF_NODE("manager-interrupted", "has had an outage of its manager",
 		"The manager did not work for a while within the last ten minutes.",
-		"The entry names the cause. Check the disk and the load of the host."),
+		"The report names the cause. Check the disk and the load of the host."),
 
 	/* Its tasks. */
 	OF_NODE("task-record-not-saved", "could not save the record of a task",
@@ -131,7 +131,7 @@ const struct problem_row reported_rows[] = {
 	OF_NODE("project-files-not-copied", "cannot copy or delete the files of a project",
 		"This node keeps a spare copy of the files that projects have sent, and could not "
 		"update it.",
-		"Deploy the project that the entry names again. That sends what is missing."),
+		"Deploy the project that the report names again. That sends what is missing."),
 
 	/* Its images. */
 	OF_NODE("images-not-cleaned", "cannot remove unused images or build caches",
@@ -157,13 +157,13 @@ const struct problem_row reported_rows[] = {
 	OF_NODE("firewall-in-the-way", "has a firewall that may block traffic",
 		"A firewall on the host drops forwarded packets, and the node could not add its "
 		"exception.",
-		"Follow the advice in the entry."),
+		"Follow the advice in the report."),
 	OF_NODE("mtu-too-small", "has an MTU that is too small for overlay networks",
 		"The network of the host cannot carry the smallest packets of an overlay.",
 		"Raise the MTU to 1330 or more."),
 	OF_NODE("wireguard-failed", "cannot set up its WireGuard tunnel",
 		"Encrypted networks need WireGuard, which the host lacks or whose port is in use.",
-		"Follow the advice in the entry."),
+		"Follow the advice in the report."),
 	OF_NODE("subnet-overlaps-proxy", "has a subnet that overlaps the HTTP proxy's range",
 		"Tasks see requests come from the addresses of nodes, instead of the range of the "
 		"proxy.",
@@ -200,7 +200,7 @@ const struct problem_row reported_rows[] = {
 		"Install libcrypt."),
 	OF_NODE("entry-address-not-taken", "cannot take the entry address",
 		"The address that visitors use could not be added to an interface of this node.",
-		"Follow the advice in the entry."),
+		"Follow the advice in the report."),
 	OF_NODE("entry-image-missing", "cannot get the entry hook's image",
 		"This node could not run the entry hook if it had to.",
 		"Check the name of the image, and the login for its registry."),
