@@ -55,7 +55,8 @@ $(for mock in "${mocks[@]}"; do echo "      - {host: '$mock.test:9001', auth: {u
   mock:
 $(door_server_keys)
     ports: ["9002:9002"]
-  gone: {image: busybox, deploy: {replicas: 0}}
+  gone:
+$(door_server_keys)
   busy:
     <<: *web
     labels:
@@ -65,6 +66,8 @@ $(door_server_keys)
       traefik.http.routers.busy.entrypoints: websecure
       traefik.http.routers.busy.middlewares: sso@file
 YML
+check "one authenticator is stopped" ctl n1 service scale -d s_gone=0
+check "and has ended" within 30 output_is 0 count_running n1 s_gone
 check "the internal CA exists" within 10 trust_cluster
 check "ann logs in" within 20 log_in wiki.test
 session=$(log_in wiki.test)
