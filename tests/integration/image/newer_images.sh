@@ -18,11 +18,13 @@ publish() { # NAME:TAG TEXT: pushes an image whose file /name has the text, and 
 }
 write_project() { # DIRECTORY IMAGE
 	mkdir -p "$work_dir/$1" && cd "$work_dir/$1" || exit 1
+	# From the published context, a build in the same second would give the published image, which then counts as built.
+	printf 'FROM busybox\nLABEL built=here\n' >Dockerfile
 	cat >compose.yml <<YML
 x-app: &app {command: sleep 1d, stop_signal: KILL, deploy: {placement: {constraints: [node.role == worker]}}}
 services:
   db: {<<: *app, image: $registry/ann/$2, pull_policy: missing, profiles: [data]}
-  web: {<<: *app, build: ../context}
+  web: {<<: *app, build: .}
 YML
 }
 check_now() { ctl n1 update --image-check now; }
