@@ -152,7 +152,8 @@ echo "== a node is put back to release 0.5"
 pid=$(proxy_pid n2)
 "$lab_script" upgrade n2 "$old_release"
 check "it starts its own proxy" within 30 output_differs "$pid" proxy_pid n2
-check "which serves a route without a login" within 30 output_is 200 status_of n2 https://wiki.test/oauth2/static/css/all.min.css
+check "ours ends" within 30 test ! -e "/proc/$pid/fd/0"
+check "the other serves a route without a login" within 30 output_is 200 status_of n2 https://wiki.test/oauth2/static/css/all.min.css
 check "and refuses one that has a login" output_is 403 status_of n2 https://busy.test/ -b "$session"
 check "and one on which a header could be forged" output_is 403 status_of n2 https://wiki.test/open
 finish_test
