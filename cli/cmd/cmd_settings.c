@@ -535,8 +535,10 @@ static int await_leader(struct cli *cli, bool (*is_pending)(const Pb__Cluster *c
 	do {
 		client_backoff_sleep(&backoff);
 		msg_free((ProtobufCMessage *)take_ptr(ret));
-		if (get_cluster(cli, &client, ret, err) != 0)
-			return err->code;
+		int rc = get_cluster(cli, &client, ret, err);
+
+		if (rc != 0)
+			return rc;
 	} while (is_pending((*ret)->cluster) && sw_mono_ms() < deadline_ms);
 	return 0;
 }

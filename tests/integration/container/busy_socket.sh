@@ -6,6 +6,7 @@
 set -uo pipefail
 LAB=${LAB:-busy${1:+x}}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
+# shellcheck source=tests/integration/api/lib.sh
 . "$integration_dir/api/lib.sh"
 
 # The short form has all its replicas on the worker, so that its logs are more than one connection's usual 1,000 calls.

@@ -4,6 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-cmetrics}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
+# shellcheck source=tests/integration/api/lib.sh
 . "$integration_dir/api/lib.sh"
 
 start_lab 1 1
