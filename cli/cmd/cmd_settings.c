@@ -555,9 +555,10 @@ static bool is_any_webhook_testing(const Pb__Cluster *c)
 static int report_test_posts(struct cli *cli, struct sw_error *err)
 {
 	sw_automsg Pb__ClusterReply *r = NULL;
+	int rc = await_leader(cli, is_any_webhook_testing, TEST_POST_TIMEOUT_MS, &r, err);
 
-	if (await_leader(cli, is_any_webhook_testing, TEST_POST_TIMEOUT_MS, &r, err) != 0)
-		return err->code;
+	if (rc != 0)
+		return rc;
 	for (size_t i = 0; i < r->cluster->n_webhooks; i++) {
 		const Pb__Webhook *w = r->cluster->webhooks[i];
 		const char *host = strstr(w->url, "//") != NULL ? strstr(w->url, "//") + 2 : "",

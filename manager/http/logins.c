@@ -97,8 +97,8 @@ static void connect_rule(const struct store_tx *tx, Pb__HttpSite *site, Pb__Http
 
 static void add_once(char ***names, const char *name)
 {
-	for (size_t i = 0; i < sw_strv_len(*names); i++)
-		if (strcasecmp((*names)[i], name) == 0)
+	for (char **known = *names; known != NULL && *known != NULL; known++)
+		if (strcasecmp(*known, name) == 0)
 			return;
 	*names = sw_strv_add(*names, name);
 }
@@ -129,8 +129,8 @@ void logins_complete_site(const struct store_tx *tx, Pb__HttpSite *site)
 
 		if (rule->action != PB__HTTP_ACTION__ACTION_FORWARD)
 			continue;
-		for (size_t k = 0; k < sw_strv_len(trusted); k++)
-			msg_add_str(&rule->reserved_headers, &rule->n_reserved_headers, trusted[k]);
+		for (char **name = trusted; name != NULL && *name != NULL; name++)
+			msg_add_str(&rule->reserved_headers, &rule->n_reserved_headers, *name);
 	}
 }
 

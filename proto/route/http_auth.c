@@ -100,7 +100,7 @@ int http_auth_check(const Pb__HttpAuth *auth, struct sw_error *err)
 
 uint32_t http_auth_port(const Pb__HttpAuth *auth)
 {
-	struct http_auth_url url;
+	struct http_auth_url url = {0};
 
 	return http_auth_parse_url(auth->url, &url, NULL) == 0 ? url.port : 0;
 }

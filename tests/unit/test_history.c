@@ -388,7 +388,7 @@ static int64_t sample_of(const char *metrics, const char *name)
 	sw_autofree char *start = sw_asprintf("\n%s{", name);
 	const char *line = strstr(metrics, start);
 
-	return line != NULL ? atoll(strstr(line, "} ") + 1) : -1;
+	return line != NULL ? strtoll(strstr(line, "} ") + 1, NULL, 10) : -1;
 }
 
 static void a_container_has_the_same_metrics_under_both_cgroup_versions(void **state)
