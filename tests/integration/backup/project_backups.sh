@@ -43,7 +43,8 @@ mkdir "$work_dir/bin"
 cat >"$work_dir/bin/restic" <<SCRIPT
 #!/bin/sh
 if [ "\$1 \$2" = "restore --quiet" ] && rm "$work_dir/prune" 2>/dev/null; then
-	$(command -v restic) rebuild-index --quiet --read-all-packs
+	# This needs the repository to itself, and a save of the cluster may hold a lock just now.
+	for _ in \$(seq 60); do $(command -v restic) rebuild-index --quiet --read-all-packs 2>/dev/null && break; sleep 1; done
 	echo "The specified key does not exist." >&2
 	exit 1
 fi
@@ -113,7 +114,9 @@ check "the data is as it was" output_is third read_all shop
 
 echo "== a copy"
 touch "$work_dir/prune"
-check "it names what the copy must override" output_matches "give the volume pictures the name staging_pictures" laptop stack restore --as staging
+check "it is restored" laptop stack restore --as staging
+cp "$work_dir/out" "$work_dir/copied"
+check "it names what the copy must override" grep "give the volume pictures the name staging_pictures" "$work_dir/copied"
 check "a prune has got in its way, and cost only time" test ! -e "$work_dir/prune"
 check "the copy is deployed, and not taken for a rename" output_lacks "same project" env MEDIA=staging_pictures "$lab_script" laptop up -d -p staging
 check "it has the data, even in its anonymous volume" output_is first read_all staging
