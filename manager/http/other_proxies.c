@@ -44,9 +44,11 @@ static const char *variable(const Pb__ContainerSpec *c, const char *name)
 static const char *label(const Pb__ServiceSpec *spec, const char *key)
 {
 	const Pb__ContainerSpec *c = container_of_spec(spec);
-	const char *of_service = msg_kv_get(spec->labels, spec->n_labels, key);
+	const char *value = msg_kv_get(spec->labels, spec->n_labels, key);
 
-	return of_service ?: msg_kv_get(c->labels, c->n_labels, key) ?: "";
+	if (value == NULL)
+		value = msg_kv_get(c->labels, c->n_labels, key);
+	return value ?: "";
 }
 
 static struct foreign_route read_foreign_route(const Pb__ServiceSpec *spec)
