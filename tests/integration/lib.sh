@@ -60,6 +60,19 @@ from obedient import repository
 repository.create(pathlib.Path(sys.argv[1]))
 print(repository.PASSWORD)' "$1" >"$2"
 }
+# unplug_repository PATH, plug_repository PATH: make a backup repository unreachable, and bring it back. Moving it away
+# is not enough, because a restic that is writing would create the path again. A dangling link takes its place instead.
+unplug_repository() {
+	within 10 output_is "" find "$1" -path '*/locks/*' >/dev/null # a restic that is cut off retries for a minute
+	ln -s "$1.nowhere" "$1.away"
+	exchange_paths "$1" "$1.away"
+}
+plug_repository() { exchange_paths "$1" "$1.away" && rm "$1.away"; }
+exchange_paths() { # PATH PATH: swaps them in one step
+	python3 -c 'import ctypes, sys
+AT_FDCWD, RENAME_EXCHANGE = -100, 2
+sys.exit(ctypes.CDLL(None).renameat2(AT_FDCWD, sys.argv[1].encode(), AT_FDCWD, sys.argv[2].encode(), RENAME_EXCHANGE))' "$1" "$2"
+}
 use_current_restic() { # instead of the system's; call it before start_lab
 	[ -x "$repo_dir/build/restic/bin/restic" ] || { echo "skipped: no current restic in build/restic"; exit 77; }
 	PATH=$repo_dir/build/restic/bin:$PATH

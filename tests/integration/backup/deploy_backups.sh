@@ -76,13 +76,13 @@ check "nothing was deployed" release_is 2
 
 echo "== a target that is away"
 export RELEASE=5
-mv "$work_dir/vault" "$work_dir/away"
+check "the target goes away" unplug_repository "$work_dir/vault"
 check "the deploy fails, even with --yes" hear exits_with 1 ci up -d --yes
 check "it names the option" said "nothing was deployed, because the backup before it has failed.*add --no-backup"
 check "nothing was deployed" release_is 2
 check "--no-backup deploys" output_lacks "This deploy is" ci up -d --no-backup
 check "the release runs" release_is 5
-mv "$work_dir/away" "$work_dir/vault"
+check "the target returns" plug_repository "$work_dir/vault"
 
 echo "== compose run"
 check "the deployed image takes no backup" output_lacks "Backing up" ci compose run --rm --no-deps web true

@@ -70,10 +70,10 @@ check "no state" output_matches "SW_ENOTFOUND: .* has no state" not driver state
 check "no such release" output_matches "does not have the release 000" not driver fetch shop "${release//?/0}"
 
 echo "== the project is removed while the target is away"
-mv "$work_dir/offsite" "$work_dir/away"
+check "the target goes away" unplug_repository "$work_dir/offsite"
 check "it is taken down" laptop down -v
 check "status reports the target" within 30 output_matches "offsite has not got the cluster's latest state" ctl n1 status
-mv "$work_dir/away" "$work_dir/offsite"
+check "the target returns" plug_repository "$work_dir/offsite"
 check "the images are removed" remove_images
 check "the manager has none" lacks_built_image n1
 check "nor has the worker" lacks_built_image n2

@@ -56,14 +56,13 @@ check "it is of one instant" started_from_one_instant
 check "the replaced data is kept" output_is second cat "$(state_of "$home")/volumes/shop_data.kept-1/_data/note"
 
 echo "== a target that is away"
-mv "$repository" "$repository.away"
+check "the target goes away" unplug_repository "$repository"
 check "the backup fails clearly" output_matches "not backed up to offsite: restic.*no such file" not ask volume backup shop_data
 check "no repository is made in its place" test ! -e "$repository/config"
 write_project 'x-backup: {to: offsite, cron: "*/2 * * * * *", keep: {last: 1}}'
 laptop up -d >/dev/null
 check "status reports the missed backup" within 30 output_matches "shop_data has had no backup for" ask status
-rm -rf "$repository"
-mv "$repository.away" "$repository"
+check "the target returns" plug_repository "$repository"
 newest() { ask volume backups shop_data --format '{{.Kind}} {{.ID}}' | sed -n 's/^scheduled //p'; }
 check "the schedule is followed" within 60 output_matches . newest
 is_replaced() { output_matches . newest && output_lacks "$1" newest; }
