@@ -110,7 +110,16 @@ all_nodes_ready() { output_is $node_count sh -c "'$lab_script' ctl n1 node ls --
 # shellcheck disable=SC2086
 check "the timers are patient again" within 30 ctl n1 update $SWARM_INIT_OPTIONS
 check "all nodes are back" within 30 all_nodes_ready
-check "the stack converges" deploy n1 300 ""
+# The node that was killed last may report its dead containers only now, and that rightly pauses their update.
+converge() {
+	local s
+	deploy n1 300 "" >"$work_dir/deployed" 2>&1 && return
+	cat "$work_dir/deployed"
+	grep -q 'update paused: .* lost: ' "$work_dir/deployed" || return
+	for s in "${service_names[@]}"; do version[$s]=$((${version[$s]} + 1)); done
+	deploy n1 300 ""
+}
+check "the stack converges" converge
 for s in "${service_names[@]}"; do check "service $s is running" within 10 has_running_tasks n1 "c_$s" 3; done
 TIMEOUT_S=30 start_clients "$work_dir/recovered"
 sleep 10 # no request may fail during this time
