@@ -622,6 +622,8 @@ int compose_remove_services(struct cli *cli, const struct compose_view *v,
 		report_step(v, services[i], "Removing");
 		request.ref = id.text;
 		rc = cli_call_rpc(cli, METHOD_ServiceRemove, &request.base, &reply, err);
+		for (size_t k = 0; rc == 0 && k < reply->n_warnings; k++)
+			cli_warn("%s", reply->warnings[k]);
 	}
 	for (size_t i = 0; rc == 0 && i < n_services; i++) {
 		const Pb__Service *s = services[i];

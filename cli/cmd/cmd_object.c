@@ -198,6 +198,8 @@ static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	if (rc != 0)
 		return rc;
 	r->ids[i] = reply->id;
+	for (size_t k = 0; k < reply->n_warnings; k++)
+		cli_warn("%s", reply->warnings[k]);
 	msg_free(&reply->base);
 	if (r->kind->pb_kind != PB__KIND__KIND_SERVICE)
 		printf("%s\n", cli->args[i]);

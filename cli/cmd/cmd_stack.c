@@ -238,6 +238,8 @@ static int begin_removal(struct cli *cli, const char *ref, uint64_t *ret_id, str
 			fprintf(reporter_progress(cli_reporter(cli)), "Removing %s\n",
 				r->removed[k]);
 		fflush(stdout);
+		for (size_t k = 0; k < r->n_warnings; k++)
+			cli_warn("%s", r->warnings[k]);
 		msg_free(&r->base);
 		*ret_id = s->id;
 	}

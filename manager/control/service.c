@@ -15,6 +15,7 @@
 #include "manager/control/image/image_tags.h"
 #include "manager/control/network/adopted_ports.h"
 #include "manager/control/network/database_ports.h"
+#include "manager/control/route/route_warnings.h"
 #include "manager/data/review.h"
 #include "manager/volumes/awaited.h"
 #include "proto/condition/task.h"
@@ -574,7 +575,7 @@ static void warn_about_service(const struct control *c, struct store_tx *tx, Pb_
 		msg_add_str(&reply->warnings, &reply->n_warnings, grants);
 	review_change(tx, store_tx_get(tx, PB__KIND__KIND_SERVICE, reply->id), &reply->warnings,
 		      &reply->n_warnings);
-	http_add_warnings(tx, &reply->id, 1, &reply->warnings, &reply->n_warnings);
+	route_warnings_add(c, tx, &reply->id, 1, &reply->warnings, &reply->n_warnings);
 	secret_variables_add_warnings(c, tx, &reply->warnings, &reply->n_warnings);
 	deploy_backup_warn(tx, &reply->warnings, &reply->n_warnings);
 }
@@ -658,7 +659,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 		s->rolled_back_spec = take_ptr(&replaced);
 	report_as_rollback(s, store_tx_now(tx));
 	review_change(tx, s, &reply->warnings, &reply->n_warnings);
-	http_add_warnings(tx, &s->id, 1, &reply->warnings, &reply->n_warnings);
+	route_warnings_add(c, tx, &s->id, 1, &reply->warnings, &reply->n_warnings);
 	return 0;
 }
 
@@ -752,11 +753,14 @@ int ctl_tx_for_service_remove(struct control *c, struct store_tx *tx, const Prot
 
 	if (rc != 0)
 		return rc;
-	((Pb__IdReply *)reply)->id = object->id;
+	Pb__IdReply *id_reply = (Pb__IdReply *)reply;
+
+	id_reply->id = object->id;
 	if (((const Pb__Service *)object)->removing)
 		return 0;
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, object->id))->removing = true;
 	ctl_remove_stack_if_empty(tx, ((const Pb__Service *)object)->stack_id);
 	review_quietly(tx, ((const Pb__Service *)object)->stack_id);
+	route_warnings_add(c, tx, NULL, 0, &id_reply->warnings, &id_reply->n_warnings);
 	return 0;
 }

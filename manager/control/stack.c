@@ -28,6 +28,7 @@
 #include "manager/control/image/image_tags.h"
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/control/plan.h"
+#include "manager/control/route/route_warnings.h"
 #include "manager/data/project_review.h"
 #include "manager/http/maintenance.h"
 #include "manager/store/features.h"
@@ -75,7 +76,7 @@ static void warn_about_services(struct deployment *d)
 
 	review_record_losses(&d->review);
 	review_add_warnings(&d->review, ids, n);
-	http_add_warnings(d->tx, ids, n, &d->reply->warnings, &d->reply->n_warnings);
+	route_warnings_add(d->control, d->tx, ids, n, &d->reply->warnings, &d->reply->n_warnings);
 	secret_variables_add_warnings(d->control, d->tx, &d->reply->warnings,
 				      &d->reply->n_warnings);
 	if (!d->rules->reviews_project)

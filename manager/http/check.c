@@ -6,43 +6,13 @@
 #include "manager/http/guard_warnings.h"
 #include "manager/http/logins.h"
 #include "manager/http/other_proxies.h"
+#include "manager/http/outcome.h"
 #include "manager/http/site.h"
 #include "proto/msg.h"
 #include "proto/msg_merge.h"
 #include "proto/route/http_route.h"
 
 #define WAYS_OUT "move the proxy with \"swarmctl update --http-ports 8080,8443\""
-
-/* Iterates over the services as the transaction leaves them, except those being removed. */
-struct service_iter {
-	struct store_iter unchanged, changed;
-	bool only_changed;
-};
-
-static const Pb__Service *next_service(const struct store_tx *tx, struct service_iter *it)
-{
-	const struct store_object *o;
-	uint64_t id;
-
-	while (!it->only_changed && (o = store_next(store_tx_get_store(tx), PB__KIND__KIND_SERVICE,
-						    &it->unchanged)) != NULL)
-		if (!store_tx_changes_object(tx, PB__KIND__KIND_SERVICE, o->id) &&
-		    !((const Pb__Service *)o)->removing)
-			return (const Pb__Service *)o;
-	it->only_changed = true;
-	while (store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it->changed, &id, &o))
-		if (o != NULL && ((const Pb__Service *)o)->spec != NULL &&
-		    !((const Pb__Service *)o)->removing)
-			return (const Pb__Service *)o;
-	return NULL;
-}
-
-static const Pb__Cluster *cluster_after(const struct store_tx *tx)
-{
-	const Pb__Cluster *before = store_cluster(store_tx_get_store(tx));
-
-	return before != NULL ? store_tx_get(tx, PB__KIND__KIND_CLUSTER, before->id) : NULL;
-}
 
 static bool has_new_routes(const struct store_tx *tx, const Pb__Service *s)
 {

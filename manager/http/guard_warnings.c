@@ -41,9 +41,8 @@ static bool covers(const Pb__HttpRule *wide, const Pb__HttpRule *narrow)
 	return wide->match == PB__HTTP_MATCH__MATCH_PREFIX || *rest == 0 || *rest == '/';
 }
 
-/* Returns the new rule that gets the requests of `old` by one scheme, or NULL. */
-static const Pb__HttpRule *find_heir(const Pb__HttpRule *old, bool secure,
-				     Pb__HttpSite *const *sites, size_t n_sites)
+const Pb__HttpRule *guard_warnings_find_heir(const Pb__HttpRule *old, bool secure,
+					     Pb__HttpSite *const *sites, size_t n_sites)
 {
 	const Pb__HttpRule *heir = NULL;
 
@@ -65,16 +64,21 @@ static bool is_open(const Pb__HttpRule *heir)
 	       !site_rule_has_guard(heir);
 }
 
+bool guard_warnings_is_lost(const Pb__HttpRule *old, Pb__HttpSite *const *after, size_t n_after)
+{
+	if (!site_rule_has_guard(old))
+		return false;
+	return is_open(guard_warnings_find_heir(old, /* secure */ true, after, n_after)) ||
+	       is_open(guard_warnings_find_heir(old, /* secure */ false, after, n_after));
+}
+
 void guard_warnings_add_losses(const Pb__HttpSite *before, Pb__HttpSite *const *after,
 			       size_t n_after, char ***warnings, size_t *n_warnings)
 {
 	for (size_t i = 0, n_added = 0; i < before->n_rules && n_added < WARNINGS_MAX; i++) {
 		const Pb__HttpRule *old = before->rules[i];
 
-		if (!site_rule_has_guard(old))
-			continue;
-		if (!is_open(find_heir(old, true, after, n_after)) &&
-		    !is_open(find_heir(old, false, after, n_after)))
+		if (!guard_warnings_is_lost(old, after, n_after))
 			continue;
 		sw_autofree char *guard =
 			old->auth != NULL

@@ -36,6 +36,21 @@ static const Pb__KeyValue *next_label(const Pb__ServiceSpec *spec, size_t *posit
 	return NULL;
 }
 
+bool traefik_labels_are_equal(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
+{
+	size_t position_in_a = 0, position_in_b = 0;
+
+	for (;;) {
+		const Pb__KeyValue *of_a = next_label(a, &position_in_a);
+		const Pb__KeyValue *of_b = next_label(b, &position_in_b);
+
+		if (of_a == NULL || of_b == NULL)
+			return of_a == of_b;
+		if (!sw_streq(of_a->key, of_b->key) || !sw_streq(of_a->value, of_b->value))
+			return false;
+	}
+}
+
 size_t traefik_count_labels(const Pb__ServiceSpec *spec, const char *prefix)
 {
 	size_t position = 0, n = 0;

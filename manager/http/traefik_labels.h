@@ -16,6 +16,8 @@ struct traefik_labels {
 };
 
 void traefik_labels_fini(struct traefik_labels *labels);
+/** Whether two specs have the same labels that begin with "traefik.", in the same order. */
+bool traefik_labels_are_equal(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b);
 /** Counts the labels of the service and its containers that begin with "traefik." and `prefix`. */
 size_t traefik_count_labels(const Pb__ServiceSpec *spec, const char *prefix);
 /** Adds the labels of the service and its containers. The service's own take precedence. */

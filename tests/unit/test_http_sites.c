@@ -7,6 +7,8 @@
  *	deploy STACK YAML    deploys and prunes
  *	rm STACK
  *	down STACK           removes it, and ends its tasks, so that it can be deployed again
+ *	rm-service SERVICE
+ *	key [PROJECT]        later commands come from this project's key, or from a full operator
  *	settings TEXT        replaces the HttpSettings
  *	describe NODE TEXT   edits the node's description
  *	tasks SERVICE TEXT   edits the service's tasks; "|" stands for a semicolon
@@ -212,6 +214,30 @@ static void do_rm(char *args)
 
 	assert_int_equal(
 		handle_request(world, ctl_tx_for_stack_remove, &(Pb__Ref){.ref = args}, reply), 0);
+	for (size_t i = 0; i < reply->n_warnings; i++)
+		say(sw_asprintf("warning: %s", reply->warnings[i]));
+}
+
+static void do_rm_service(char *args)
+{
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+	int rc = handle_request(world, ctl_tx_for_service_remove, &(Pb__Ref){.ref = args}, reply);
+
+	assert_int_equal(rc, 0);
+	for (size_t i = 0; i < reply->n_warnings; i++)
+		say(sw_asprintf("warning: %s", reply->warnings[i]));
+}
+
+static void do_key(char *args)
+{
+	static char project[64];
+	static char *const projects[] = {project};
+	static struct rights key = {
+		.name = "ci", .is_scoped = true, .projects = projects, .n_projects = 1};
+
+	snprintf(project, sizeof project, "%s", args);
+	key.store = world->store;
+	world->control.writer = *args != 0 ? &key : NULL;
 }
 
 static void do_down(char *args)
@@ -352,6 +378,8 @@ static void run(struct transcript *t, const char *line)
 		{"elect", do_elect},
 		{"cluster", do_cluster},
 		{"down", do_down},
+		{"rm-service", do_rm_service},
+		{"key", do_key},
 	};
 
 	transcript = t;

@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/route/route_warnings.h"
 #include "manager/data/review.h"
 #include "manager/store/object_uses.h"
 #include "proto/msg.h"
@@ -47,6 +48,7 @@ int ctl_tx_for_stack_remove(struct control *c, struct store_tx *tx, const Protob
 	if (!((const Pb__Stack *)stack)->removing)
 		((Pb__Stack *)store_tx_edit(tx, PB__KIND__KIND_STACK, stack->id))->removing = true;
 	review_quietly(tx, stack->id);
+	route_warnings_add(c, tx, NULL, 0, &remove_reply->warnings, &remove_reply->n_warnings);
 	sw_auto(object_uses) struct object_uses uses = {.tx = tx};
 
 	report_staying_objects(tx, stack->id, PB__KIND__KIND_NETWORK, &uses, remove_reply);

@@ -138,7 +138,8 @@ check "and by explain" within 30 output_matches "http://sso_login:4181/ does not
 check "the route is removed" ctl n1 service update -q --http-rm slip.test s_app
 
 echo "== the authenticator goes, and comes back"
-check "it is removed" ctl n1 stack rm sso
+check "its removal names a route that closes" output_matches "wiki.test of service s_app closes, because its authenticator" \
+	ctl n1 stack rm sso
 check "a route of x-http is closed" within 20 output_is 503 status_of n1 https://wiki.test/ -b "$session"
 check "and one of labels" within 20 output_is 403 status_of n1 https://busy.test/ -b "$session" -k
 check "visitors get the page" output_matches "away for a moment" fetch n1 https://wiki.test/

@@ -1,0 +1,11 @@
+/** Adds to a reply what its change does to routes, as far as the caller may know of them. */
+#pragma once
+
+#include "manager/store/tx.h"
+
+struct control;
+
+/** `service_ids` are the services that the caller has deployed. A removal has none. */
+void route_warnings_add(const struct control *c, const struct store_tx *tx,
+			const uint64_t *service_ids, size_t n_services, char ***warnings,
+			size_t *n_warnings);
