@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/str.h"
+#include "manager/control/backup/kept_changes.h"
 #include "manager/control/backup/releases.h"
 #include "manager/store/features.h"
 #include "proto/backup/kept_schedule.h"
@@ -340,55 +341,6 @@ static void saves_on_timer(struct sw_timer *timer)
 
 /* ---- changes ---- */
 
-static bool has_cluster_changed(const Pb__Cluster *old, const Pb__Cluster *new)
-{
-	return old->spec_version != new->spec_version || old->ca_version != new->ca_version ||
-	       old->former_ca.len != new->former_ca.len ||
-	       old->format_version != new->format_version ||
-	       (old->pause == NULL) != (new->pause == NULL) ||
-	       !sw_streq(old->unlock_key, new->unlock_key);
-}
-
-static bool has_stack_changed(const Pb__Stack *old, const Pb__Stack *new)
-{
-	return old->generation != new->generation || old->removing != new->removing ||
-	       old->digest.len != new->digest.len;
-}
-
-/* These are the changes that operators make. What the cluster does by itself waits for the next save. */
-static bool is_worth_saving(const struct store_change *change)
-{
-	const void *old = change->old, *new = change->new;
-	bool is_edit = old != NULL && new != NULL;
-
-	SW_ASSERT(old != NULL || new != NULL);
-	switch (change->kind) {
-	case PB__KIND__KIND_SECRET:
-	case PB__KIND__KIND_CONFIG:
-	case PB__KIND__KIND_OPERATOR:
-	case PB__KIND__KIND_REGISTRY:
-	case PB__KIND__KIND_JOIN_TOKEN:
-		return true;
-	case PB__KIND__KIND_NODE:
-	case PB__KIND__KIND_DATA_CHANGE: /* a `compose run` changes nothing else */
-		return !is_edit;
-	case PB__KIND__KIND_CLUSTER:
-		return !is_edit || has_cluster_changed(old, new);
-	case PB__KIND__KIND_STACK:
-		return !is_edit || has_stack_changed(old, new);
-	case PB__KIND__KIND_SERVICE:
-		if (((const Pb__Service *)(new ?: old))->one_off)
-			return false;
-		return !is_edit || ((const Pb__Service *)old)->spec_version !=
-					   ((const Pb__Service *)new)->spec_version;
-	case PB__KIND__KIND_BACKUP_TARGET:
-		return !is_edit || !msg_equal(&((const Pb__BackupTarget *)old)->spec->base,
-					      &((const Pb__BackupTarget *)new)->spec->base);
-	default:
-		return false;
-	}
-}
-
 static void note_new_backup(struct kept_saves *saves, const Pb__VolumeGroup *old,
 			    const Pb__VolumeGroup *new)
 {
@@ -409,7 +361,7 @@ void kept_saves_on_change(struct kept_saves *saves, const struct store_change *c
 	if (change->kind == PB__KIND__KIND_VOLUME_GROUP)
 		note_new_backup(saves, (const Pb__VolumeGroup *)change->old,
 				(const Pb__VolumeGroup *)change->new);
-	if (!is_worth_saving(change))
+	if (!kept_change_is_worth_saving(change))
 		return;
 	if (change->kind == PB__KIND__KIND_BACKUP_TARGET && change->new != NULL)
 		add_keeper(saves, (const Pb__BackupTarget *)change->new);
