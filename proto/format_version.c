@@ -8,12 +8,12 @@
 #include <stdio.h>
 
 #ifdef SW_NEXT_RELEASE /* simulates the next release, for tests/integration/upgrade.sh */
-const char program_version[] = "0.7.0";
-const uint32_t newest_supported_format = FORMAT_VERSION(0, 7);
+const char program_version[] = "0.8.0";
+const uint32_t newest_supported_format = FORMAT_VERSION(0, 8);
 const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
 #else
 const char program_version[] = SW_VERSION;
-const uint32_t newest_supported_format = FORMAT_VERSION(0, 6);
+const uint32_t newest_supported_format = FORMAT_VERSION(0, 7);
 const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
 #endif
 
@@ -227,7 +227,7 @@ const struct format_requirement format_requirements[] = {
 	{FORMAT_VERSION(0, 6), &pb__stack_generation__descriptor, "files"},
 	{FORMAT_VERSION(0, 6), &pb__stack_generation__descriptor, "refuses_risks"},
 #ifdef SW_NEXT_RELEASE
-	{FORMAT_VERSION(0, 7), &pb__cluster__descriptor, "placement"},
+	{FORMAT_VERSION(0, 8), &pb__cluster__descriptor, "placement"},
 #endif
 	{0},
 };

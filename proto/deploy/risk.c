@@ -15,6 +15,10 @@ const char *risk_code(Pb__RiskKind kind)
 		[PB__RISK_KIND__RISK_NEWER_BACKUP] = "newer-backup",
 		[PB__RISK_KIND__RISK_REPLACES_DATA] = "replaces-data",
 		[PB__RISK_KIND__RISK_UNWRITABLE_DATA] = "unwritable-data",
+		[PB__RISK_KIND__RISK_LOST_VARIABLE] = "lost-variable",
+		[PB__RISK_KIND__RISK_LOST_GUARD] = "lost-guard",
+		[PB__RISK_KIND__RISK_LOST_PROTECTION] = "lost-protection",
+		[PB__RISK_KIND__RISK_STALE_FILES] = "stale-files",
 		[PB__RISK_KIND__RISK_CANNOT_START] = "cannot-start",
 	};
 
