@@ -12,7 +12,6 @@
 #include "cli/names/resolve.h"
 #include "cli/output/guard.h"
 #include "cli/output/output.h"
-#include "cli/output/question.h"
 #include "cli/output/way_back.h"
 #include "cli/suggest.h"
 #include "cli/synonyms.h"
@@ -183,7 +182,7 @@ static int resolve_and_run(struct cli *cli, bool resolves_names)
 		names_suggest(cli);
 	if (has_failed(cli, rc))
 		way_back_print_choices(&cli->waiting);
-	/* A higher status is a refusal that was asked for, Ctrl-C's, or a program's that could not be run. */
+	/* A higher status is a refusal, Ctrl-C's, or a program's that could not be run. */
 	if (rc != 0 && dialect()->has_one_error_status && cli->exit_status <= EXIT_ROLLED_BACK)
 		return EXIT_FAILED;
 	return cli->exit_status != 0 ? cli->exit_status : exit_status_of(rc);
@@ -215,10 +214,7 @@ static int run_line(int argc, char **argv, bool is_compose)
 		return 0;
 	}
 	cli_choose_colors(&cli);
-	int status = resolve_and_run(&cli, /* resolves_names */ !is_compose);
-
-	question_print_last_line(stderr);
-	return status;
+	return resolve_and_run(&cli, /* resolves_names */ !is_compose);
 }
 
 static int run_compose_line(int argc, char **argv)

@@ -116,6 +116,8 @@ static const struct {
 	{"compose build", "--print", "", "use \"swarmctl compose config\"; there is no bake file"},
 	{"compose build", "--provenance", "", "images get no attestations"},
 	{"compose build", "--sbom", "", "images get no attestations"},
+	{"init", "--unanswered", "", "an unanswered question always changes nothing"},
+	{"update", "--unanswered", "", "an unanswered question always changes nothing"},
 	{"init", "--force-new-cluster", "", "use \"swarmctl cluster recover\""},
 	{"up", "--watch", "-w", "run \"swarmctl up -d\" after each edit"},
 	{"compose events", "--since", "",

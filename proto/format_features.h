@@ -46,7 +46,6 @@ enum format_feature {
 	FEATURE_BUILD_CHECKS = FORMAT_VERSION(0, 5),   /* builders answer a BuildCheck */
 	FEATURE_DEPLOY_INTENTS = FORMAT_VERSION(0, 5), /* any leader runs deploy/merge.h */
 	FEATURE_INHERITED_MOUNTS = FORMAT_VERSION(0, 5),
-	FEATURE_RISK_TERMS = FORMAT_VERSION(0, 5), /* any leader holds a deploy that has risks */
 	FEATURE_IMAGE_TAGS = FORMAT_VERSION(0, 5), /* the cluster records what a tag means */
 	FEATURE_INHERITED_HOSTNAMES = FORMAT_VERSION(0, 5), /* peers can resolve such a name */
 	FEATURE_LINEAGES = FORMAT_VERSION(0, 5),        /* a deploy can restart, and keep files */
@@ -68,7 +67,6 @@ enum format_feature {
 	FEATURE_PROJECT_STANDBYS = FORMAT_VERSION(0, 6), /* and a project's max_pause */
 	FEATURE_UNDO = FORMAT_VERSION(0, 6),             /* and the backup before a deploy */
 	FEATURE_IMAGE_CHECKS = FORMAT_VERSION(0, 6),
-	FEATURE_UNANSWERED_STOP = FORMAT_VERSION(0, 6),
 	FEATURE_LASTING_GUARDS = FORMAT_VERSION(0, 6), /* outlast `run` and partial deploys */
 	FEATURE_LASTING_IDS = FORMAT_VERSION(0, 6),    /* Task.first_task_id */
 	FEATURE_NETWORK_OWNERS = FORMAT_VERSION(0, 6), /* they are looked up at the start */

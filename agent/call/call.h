@@ -67,6 +67,13 @@ void usage_measure_everything(const struct call_env *env,
 void users_resolve(const struct call_env *env, const Pb__VolumesRequest *request,
 		   Pb__NodeUsage *reply);
 
+struct rt_files;
+/** Adds the request's questions about containers' own files to the reply. This and the end run on the loop. */
+struct rt_files **loose_data_begin(const struct call_env *env, const Pb__VolumesRequest *request,
+				   Pb__NodeUsage *reply);
+void loose_data_search(struct rt_files *const *files, Pb__NodeUsage *reply);
+void loose_data_end(struct rt_files **owned_files, const Pb__NodeUsage *reply);
+
 /** Returns the items of this node's disk without their sizes. Only this part runs on the loop. */
 Pb__DiskContents *disk_contents_list(const struct call_env *env);
 void disk_contents_measure(const struct call_env *env, Pb__DiskContents *disk);

@@ -27,8 +27,9 @@ struct volumes_call {
 	struct sw_strmap
 		ended_containers; /* IDs of services' containers that will never run again */
 	char **directories_in_use;
-	char **directory_users; /* for each of those, the name of the task */
-	char **logs_to_remove;  /* those that are still with their containers */
+	char **directory_users;           /* for each of those, the name of the task */
+	char **logs_to_remove;            /* those that are still with their containers */
+	struct rt_files **searched_files; /* for each of reply->loose */
 };
 
 static bool must_remove_logs_of(const char *service, const char *stack, void *arg)
@@ -190,6 +191,7 @@ static void remove_and_list_in_thread(struct sw_job *job)
 	if (call->reply->disk != NULL)
 		disk_contents_measure(call->env, call->reply->disk);
 	users_resolve(call->env, call->request, call->reply);
+	loose_data_search(call->searched_files, call->reply);
 	if (call->env->duties != NULL)
 		call->env->serve_directories(call->env->duties, call->request,
 					     call->directories_in_use, call->reply);
@@ -209,6 +211,7 @@ static void volumes_on_listed(struct sw_job *job)
 	    (call->request->n_remove + call->request->n_set_aside > 0 ||
 	     *call->request->create != 0))
 		call->env->on_volumes_changed(call->env->duties);
+	loose_data_end(call->searched_files, call->reply);
 	msg_free(&call->reply->base);
 	msg_free(&call->request->base);
 	sw_strmap_fini(&call->task_names, free);
@@ -246,6 +249,7 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		msg_add_str(&call->request->remove, &call->request->n_remove,
 			    call->request->remove_on_node[i]);
 	record_users(call);
+	call->searched_files = loose_data_begin(env, call->request, call->reply);
 	if (call->request->measures_disk)
 		call->reply->disk = disk_contents_list(env);
 	rpc_stream_set_ops(s, &ops, call);

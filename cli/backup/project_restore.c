@@ -176,8 +176,7 @@ static void warn_about_backup(const struct restoring *r)
 /* ---- asking ---- */
 
 struct doubts {
-	bool stop_scripts; /* the backup does not match the project */
-	bool concern_a_person;
+	bool concern_data;
 	bool concern_an_image;
 };
 
@@ -199,13 +198,12 @@ static void raise_doubts_of_row(const struct restoring *r, const struct restore_
 				 row->data.state != PB__MOUNT_STATE__MOUNT_LEFT_OUT;
 
 	(void)warn_if_any(r, restore_report_outdated(row));
-	d->concern_a_person |= warn_if_any(r, restore_report_passed_over(row));
-	d->concern_a_person |= warn_if_any(r, restore_report_incomplete(r->table, row));
+	d->concern_data |= warn_if_any(r, restore_report_passed_over(row));
+	d->concern_data |= warn_if_any(r, restore_report_incomplete(r->table, row));
 	d->concern_an_image |= warn_if_any(r, restore_report_other_image(row));
 	if (!is_left_to_leader)
 		(void)warn_if_any(r, restore_report_no_backup(row));
-	d->concern_a_person |= has_no_backup || has_started_empty_lately(r, row);
-	d->stop_scripts |= has_no_backup && row->absent != NULL;
+	d->concern_data |= has_no_backup || has_started_empty_lately(r, row);
 }
 
 static bool could_bring_release(const struct restoring *r)
@@ -220,27 +218,22 @@ static bool could_bring_release(const struct restoring *r)
 static int ask(struct restoring *r, const struct doubts *d, struct sw_error *err)
 {
 	const struct question question = {
-		.id = d->stop_scripts ? ASK_INCOMPLETE_BACKUP : ASK_DOUBTFUL_BACKUP,
 		.text = "Restore all the same?",
-		.client = r->client,
 		.third_answer = d->concern_an_image && could_bring_release(r) ? "release" : NULL,
-		.choices = "[y]es, [n]o, or with the backup's [r]elease",
+		.choices = "[y]es, [N]o, or with the backup's [r]elease:",
 	};
 	enum answer answer = question_ask(r->out, &question);
 
-	if (answer == ANSWER_UNASKED)
-		return sw_fail(
-			err, SW_EPRECOND,
-			"nothing was restored, because the backup does not match the project, "
-			"and there is no terminal to ask on. To restore all the same, add --yes");
 	r->has_asked_for_release = answer == ANSWER_THIRD;
-	return answer == ANSWER_YES ? 0 : sw_fail(err, SW_ECANCELED, "nothing was restored");
+	if (answer == ANSWER_THIRD) /* the restore begins again */
+		return sw_fail(err, SW_ECANCELED, "nothing was restored");
+	return answer == ANSWER_YES ? 0 : question_refuse(r->out, "nothing was restored", err);
 }
 
 static int settle_doubts(struct restoring *r, struct sw_error *err)
 {
-	struct doubts d = {.stop_scripts = r->plan->n_doubts > 0,
-			   .concern_a_person = r->wish->new_name != NULL && replaces_data(r->plan)};
+	bool replaces_other_data = r->wish->new_name != NULL && replaces_data(r->plan);
+	struct doubts d = {.concern_data = r->plan->n_doubts > 0 || replaces_other_data};
 
 	restore_table_take_plan(r->table, r->plan);
 	restore_report_print(r->out, &r->table, 1);
@@ -252,7 +245,7 @@ static int settle_doubts(struct restoring *r, struct sw_error *err)
 			      "release that wrote the data");
 	for (size_t i = 0; i < r->plan->n_doubts; i++)
 		reporter_warn(r->out, "%s", r->plan->doubts[i]);
-	bool has_any = d.stop_scripts || d.concern_a_person || d.concern_an_image;
+	bool has_any = d.concern_data || d.concern_an_image;
 
 	return has_any && !r->wish->is_dry_run ? ask(r, &d, err) : 0;
 }
@@ -283,10 +276,8 @@ static int fetch_release(const struct restoring *r, struct sw_error *err)
 	for (size_t i = 0; i < sw_strv_len(lacks); i++)
 		reporter_warn(r->out, "%s", lacks[i]);
 	if (lacks != NULL && !r->out->says_yes)
-		return sw_fail(
-			err, SW_EPRECOND,
-			"nothing was restored, because the release is not complete. To restore "
-			"all the same, add --yes");
+		return question_refuse(
+			r->out, "nothing was restored, because the release is not complete", err);
 	if (kept_release_print_plan(r->client, r->out, s->target, r->stack, s->point->release,
 				    err) != 0)
 		return sw_wrap(err, "nothing was restored");

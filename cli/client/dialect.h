@@ -12,7 +12,6 @@ struct dialect {
 	const char *program;
 	const char *default_pull;  /* the value of `up --pull` */
 	bool rebuilds;             /* `up` builds an image again although it exists */
-	bool asks_questions;       /* a deploy may stop to ask at a terminal */
 	bool waits_at_terminal;    /* there, `start` and `restart` wait as with --wait */
 	bool restarts_failures;    /* a service without `restart` is restarted when it fails */
 	bool reruns_finished;      /* `up` runs a finished service again although it is unchanged */

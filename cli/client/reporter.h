@@ -18,7 +18,7 @@ enum {
 	EXIT_UNREACHABLE = 4, /* no manager or agent could be reached */
 	EXIT_PAUSED = 5,      /* an update failed, and awaits an operator's decision */
 	EXIT_ROLLED_BACK = 6, /* an update failed, and was rolled back */
-	EXIT_REFUSED = 7,     /* a risk was refused, or silence has stopped the command */
+	EXIT_REFUSED = 7,     /* a question has had no yes, so nothing was changed */
 	EXIT_INTERRUPTED = 130,
 };
 

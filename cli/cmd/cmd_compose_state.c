@@ -10,11 +10,12 @@
 #include "cli/cmd/steps.h"
 #include "cli/cmd/waits.h"
 #include "cli/deploy/action.h"
-#include "cli/deploy/scale_review.h"
+#include "cli/deploy/review.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_affected.h"
 #include "cli/deploy/wait_containers.h"
 #include "cli/deploy/wait_routes.h"
+#include "cli/output/question.h"
 #include "cli/project/project.h"
 #include "cli/service/project_files.h"
 #include "proto/msg.h"
@@ -476,13 +477,11 @@ static int confirm_whole_project(struct cli *cli, const char *verb, const char *
 {
 	if (!cli->omits_compose || cli->n_args > 0)
 		return 0;
-	sw_autofree char *text =
-		sw_asprintf("No service is named, so this is about all of %s. %s its containers?",
-			    project, verb);
+	sw_autofree char *text = sw_asprintf("%s its containers?", verb);
 
-	if (!cli_confirm(cli, ASK_WHOLE_PROJECT, text))
-		return sw_fail(err, SW_ECANCELED, "nothing was changed");
-	return 0;
+	cli_warn("no service is named, so this is about all of %s", project);
+	return question_confirm(cli_reporter(cli), &(struct question){text}, "nothing was changed",
+				err);
 }
 
 static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
@@ -658,7 +657,8 @@ static int remove_batch(struct cli *cli, const struct compose_view *v, struct ba
 	return compose_remove_volumes(cli, &volumes, b->services, b->n, err);
 }
 
-static bool confirm_removal(struct cli *cli, const struct compose_view *v, const struct batch *b)
+static int confirm_removal(struct cli *cli, const struct compose_view *v, const struct batch *b,
+			   struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf question = SW_BUF_INIT(1 << 20);
 
@@ -669,10 +669,10 @@ static bool confirm_removal(struct cli *cli, const struct compose_view *v, const
 	if (cli_flag_is_on(cli, "force")) {
 		if (dialect()->has_compose_streams)
 			puts(sw_buf_str(&question));
-		return true;
+		return 0;
 	}
 	sw_buf_add_str(&question, ". Are you sure?");
-	return cli_confirm(cli, ASK_REMOVE_CONTAINERS, sw_buf_str(&question));
+	return cli_confirm(cli, sw_buf_str(&question), "nothing was removed", err);
 }
 
 int cmd_compose_rm(struct cli *cli, struct sw_error *err)
@@ -705,9 +705,8 @@ int cmd_compose_rm(struct cli *cli, struct sw_error *err)
 	/* Without the option, the next question lists the containers. */
 	if (cli_flag_is_on(cli, "force") && confirm_whole_project(cli, "Remove", v.name, err) != 0)
 		return err->code;
-	if (!confirm_removal(cli, &v, &b))
-		return sw_fail(err, SW_ECANCELED,
-			       "nothing was removed; to skip the question, use -f");
+	if (confirm_removal(cli, &v, &b, err) != 0)
+		return err->code;
 	if (cli_flag_is_on(cli, "stop") && dialect()->stops_before_removal &&
 	    compose_stop_selection(cli, &v, err) != 0)
 		return err->code;
@@ -747,16 +746,6 @@ static bool are_all_deployed(const struct compose_view *v, char *const *keys)
 	return true;
 }
 
-static int review_scaling(struct cli *cli, const struct compose_view *v, char *const *pairs,
-			  struct sw_error *err)
-{
-	sw_auto(review) struct review review = {cli->client, cli_reporter(cli)};
-
-	review.policy = review_choose_policy(review.out, cli_flag_is_on(cli, "refuse-risks"),
-					     v->files.refuses_risks);
-	return scale_review(&review, v->name, &v->services, pairs, err);
-}
-
 int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view v = {0};
@@ -783,7 +772,9 @@ int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 
 		pairs = sw_strv_add(pairs, pair);
 	}
-	if (review_scaling(cli, &v, pairs, err) != 0)
+	sw_auto(review) struct review review = service_review_begin(cli);
+
+	if (services_review_scaling(&review, pairs, err) != 0)
 		return err->code;
 	/* As in Compose, the number is that of the replicas that run afterward. */
 	for (size_t i = 0; i < v.n_containers; i++) {
@@ -794,5 +785,5 @@ int cmd_compose_scale(struct cli *cli, struct sw_error *err)
 	}
 	batch_add_hooks(&stopped, cli, &v, PB__TASK_ACTION__TASK_ACTION_START);
 	return act_in_order(cli, &v, &stopped, PB__TASK_ACTION__TASK_ACTION_START, err)
-		       ?: services_scale(cli, pairs, /* waits */ true, err);
+		       ?: services_scale(cli, &review, pairs, /* waits */ true, err);
 }

@@ -339,8 +339,8 @@ static int retire(struct departure *d, struct sw_error *err)
 		sw_asprintf("Retire %s? Tasks stop briefly while their data moves.", d->name);
 	int rc = check_is_another_host(d, err);
 
-	if (rc == 0 && !cli_confirm(d->cli, ASK_RETIRE_NODE, question))
-		rc = sw_fail(err, SW_ECANCELED, "nothing was changed (--yes skips the question)");
+	if (rc == 0)
+		rc = cli_confirm(d->cli, question, "nothing was changed", err);
 	if (rc == 0)
 		rc = move_data(d, err);
 	if (rc == 0)

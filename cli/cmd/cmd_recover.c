@@ -25,7 +25,7 @@ static char *format_lost_managers(const Pb__RecoverReply *r)
 	return names;
 }
 
-static bool ask_for_confirmation(struct cli *cli, const char *lost_managers)
+static int ask_for_confirmation(struct cli *cli, const char *lost_managers, struct sw_error *err)
 {
 	printf("WARNING! This manager will continue alone, from its own copy of the state.\n"
 	       "  - Every other manager, reachable or not, will become a worker\n"
@@ -33,7 +33,7 @@ static bool ask_for_confirmation(struct cli *cli, const char *lost_managers)
 	       "Unreachable managers: %s\n"
 	       "If you can restart an unreachable manager, do that instead.\n",
 	       lost_managers);
-	return cli_confirm(cli, ASK_RECOVER_CLUSTER, "Are you sure you want to continue?");
+	return cli_confirm(cli, "Are you sure you want to continue?", "nothing was changed", err);
 }
 
 /* Waits for the recovered manager to restart and elect itself leader. */
@@ -80,8 +80,8 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 		       preview->last_index, preview->term, lost_managers);
 		return 0;
 	}
-	if (!cli_flag_is_on(cli, "force") && !ask_for_confirmation(cli, lost_managers))
-		return sw_fail(err, SW_ECANCELED, "nothing was changed");
+	if (!cli_flag_is_on(cli, "force") && ask_for_confirmation(cli, lost_managers, err) != 0)
+		return err->code;
 	request.dry_run = false;
 	rc = client_call(c, METHOD_Recover, &request.base, &final_reply, err);
 	if (rc == 0)

@@ -10,6 +10,7 @@
 #include "base/units.h"
 #include "cli/cmd/steps.h"
 #include "cli/deploy/docker_ports.h"
+#include "cli/deploy/review.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/image/registry_share.h"
@@ -185,6 +186,13 @@ int cmd_service_ps(struct cli *cli, struct sw_error *err)
 
 /* ---- create ---- */
 
+struct review service_review_begin(struct cli *cli)
+{
+	return (struct review){cli->client, cli_reporter(cli),
+			       .policy = cli_shared_flag(cli, "refuse-risks") ? RISKS_REFUSE
+									      : RISKS_ASK};
+}
+
 static int apply_mode_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	static const char *const names[] = {"replicated", "global", "replicated-job", "global-job"};
@@ -247,7 +255,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 {
 	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__ServiceSpec *spec = service_flags_new_spec();
-	Pb__IdReply *r = NULL;
+	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
 	uint64_t id = 0;
 	int rc = fill_new_spec(cli, spec, err);
@@ -264,9 +272,13 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 							  &spec->task->container->image, 1, err);
 	if (rc == 0)
 		docker_ports_check_service(cli->client, cli_reporter(cli), spec, NULL);
+	sw_auto(review) struct review review = service_review_begin(cli);
+
 	if (rc == 0)
 		rc = check_routes(cli, spec, err)
-			     ?: client_call(c, METHOD_ServiceCreate, &request.base, &r, err);
+			     ?: review_call_for_service(&review, METHOD_ServiceCreate,
+							&request.base, &request.risk_terms, &r,
+							err);
 	msg_free(&spec->base);
 	if (rc != 0)
 		return rc;
@@ -274,7 +286,6 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	print_warnings(r);
 	printf("%s\n", sw_id_format(id).text);
 	fflush(stdout);
-	msg_free(&r->base);
 	routes_note(cli_waiting(cli), /* list */ NULL);
 	return cli_flag_is_on(cli, "detach")
 		       ? 0
@@ -285,20 +296,17 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 /* ---- scale, update, rollback ---- */
 
 struct scaling {
+	struct review *review;
 	char *const *pairs; /* SERVICE=REPLICAS */
 	uint64_t *ids;      /* gets the ID of each pair's service */
 };
 
-static int scale_service(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int call_scale(struct review *review, const char *arg, bool is_dry_run, Pb__IdReply **ret,
+		      struct sw_error *err)
 {
-	struct scaling *scaling = ctx;
-	const char *arg = scaling->pairs[i];
 	Pb__ServiceScaleRequest request = PB__SERVICE_SCALE_REQUEST__INIT;
-	Pb__IdReply *r = NULL;
 	const char *equals = strchr(arg, '=');
 	sw_autofree char *ref = sw_strndup(arg, equals != NULL ? (size_t)(equals - arg) : 0);
-	struct client *c;
-	int rc;
 
 	if (equals == NULL || !sw_parse_u64(equals + 1, UINT64_MAX, &request.replicas))
 		return sw_fail(err, SW_EINVAL, "\"%s\": expected SERVICE=REPLICAS", arg);
@@ -306,24 +314,46 @@ static int scale_service(struct cli *cli, size_t i, void *ctx, struct sw_error *
 		return sw_fail(err, SW_EINVAL, "\"%s\": expected at most %d replicas", arg,
 			       MAX_REPLICAS);
 	request.ref = ref;
-	rc = cli_get_client(cli, &c, err);
-	if (rc == 0)
-		rc = client_call(c, METHOD_ServiceScale, &request.base, &r, err);
-	if (rc != 0)
-		return rc;
-	print_warnings(r);
-	printf("%s scaled to %llu\n", ref, (unsigned long long)request.replicas);
-	fflush(stdout);
-	scaling->ids[i] = r->id;
-	msg_free(&r->base);
+	request.dry_run = is_dry_run;
+	return review_call_for_service(review, METHOD_ServiceScale, &request.base,
+				       &request.risk_terms, ret, err);
+}
+
+int services_review_scaling(struct review *review, char *const *pairs, struct sw_error *err)
+{
+	for (; *pairs != NULL; pairs++) {
+		sw_automsg Pb__IdReply *r = NULL;
+		int rc = call_scale(review, *pairs, /* is_dry_run */ true, &r, err);
+
+		/* As in Docker, any other error is about its own service, and the real call reports it. */
+		if (rc != 0 && *review->out->exit_status == EXIT_REFUSED)
+			return rc;
+	}
 	return 0;
 }
 
-int services_scale(struct cli *cli, char *const *pairs, bool waits, struct sw_error *err)
+static int scale_service(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+{
+	struct scaling *scaling = ctx;
+	const char *arg = scaling->pairs[i];
+	sw_automsg Pb__IdReply *r = NULL;
+
+	(void)cli;
+	if (call_scale(scaling->review, arg, /* is_dry_run */ false, &r, err) != 0)
+		return err->code;
+	print_warnings(r);
+	printf("%.*s scaled to %s\n", (int)strcspn(arg, "="), arg, strchr(arg, '=') + 1);
+	fflush(stdout);
+	scaling->ids[i] = r->id;
+	return 0;
+}
+
+int services_scale(struct cli *cli, struct review *review, char *const *pairs, bool waits,
+		   struct sw_error *err)
 {
 	size_t n = sw_strv_len(pairs);
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, n);
-	int rc = cli_for_each(cli, n, scale_service, &(struct scaling){pairs, ids}, err);
+	int rc = cli_for_each(cli, n, scale_service, &(struct scaling){review, pairs, ids}, err);
 
 	for (size_t i = 0; rc == 0 && waits && i < n; i++) {
 		struct waiting *waiting = cli_waiting(cli);
@@ -338,7 +368,16 @@ int services_scale(struct cli *cli, char *const *pairs, bool waits, struct sw_er
 
 int cmd_service_scale(struct cli *cli, struct sw_error *err)
 {
-	return services_scale(cli, cli->args, !cli_flag_is_on(cli, "detach"), err);
+	struct client *c;
+
+	if (cli_get_client(cli, &c, err) != 0)
+		return err->code;
+	sw_auto(review) struct review review = service_review_begin(cli);
+
+	/* A refusal for one service must come before the first one has changed. */
+	if (cli->n_args > 1 && services_review_scaling(&review, cli->args, err) != 0)
+		return err->code;
+	return services_scale(cli, &review, cli->args, !cli_flag_is_on(cli, "detach"), err);
 }
 
 static int apply_args_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
@@ -369,8 +408,8 @@ static int apply_update_options(struct cli *cli, Pb__ServiceSpec *s, struct sw_e
 /* Refuses options that a rollback would ignore. */
 static int check_rollback_options(const struct cli *cli, struct sw_error *err)
 {
-	static const char *const allowed_options[] = {"rollback", "detach",  "quiet",
-						      "timeout",  "run-dir", "context"};
+	static const char *const allowed_options[] = {"rollback", "detach",  "quiet", "timeout",
+						      "run-dir",  "context", "yes"};
 
 	for (size_t i = 0; i < cli->n_options; i++) {
 		bool is_allowed = false;
@@ -387,16 +426,14 @@ static int check_rollback_options(const struct cli *cli, struct sw_error *err)
 	return 0;
 }
 
-static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struct sw_error *err)
+static int try_update(struct cli *cli, struct review *review, bool is_rollback, uint64_t *ret_id,
+		      struct sw_error *err)
 {
 	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
-	Pb__IdReply *r = NULL;
+	sw_automsg Pb__IdReply *r = NULL;
 	Pb__Service *s = NULL;
-	struct client *c;
 	int rc = get_service(cli, cli->args[0], &s, err);
 
-	if (rc == 0)
-		rc = cli_get_client(cli, &c, err);
 	if (rc == 0 && !is_rollback) {
 		sw_automsg Pb__ServiceSpec *before = msg_clone(&s->spec->base);
 
@@ -418,13 +455,13 @@ static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struc
 		request.version = s->version;
 		request.spec = is_rollback ? NULL : s->spec;
 		request.rollback = is_rollback;
-		rc = client_call(c, METHOD_ServiceUpdate, &request.base, &r, err);
+		rc = review_call_for_service(review, METHOD_ServiceUpdate, &request.base,
+					     &request.risk_terms, &r, err);
 	}
 	msg_free(s != NULL ? &s->base : NULL);
 	if (rc != 0)
 		return rc;
 	print_warnings(r);
-	msg_free(&r->base);
 	return 0;
 }
 
@@ -436,9 +473,15 @@ static int update_with_retry(struct cli *cli, bool is_rollback, struct sw_error 
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 1000};
 	uint64_t id = 0, deadline_ms = sw_mono_ms() + CONFLICT_RETRY_MS;
-	int rc;
+	struct client *c;
+	int rc = cli_get_client(cli, &c, err);
 
-	while ((rc = try_update(cli, is_rollback, &id, err)) == SW_ECONFLICT &&
+	if (rc != 0)
+		return rc;
+	/* It outlasts the attempts, so that nobody is asked twice. */
+	sw_auto(review) struct review review = service_review_begin(cli);
+
+	while ((rc = try_update(cli, &review, is_rollback, &id, err)) == SW_ECONFLICT &&
 	       sw_mono_ms() < deadline_ms)
 		client_backoff_sleep(&backoff);
 	if (rc != 0)

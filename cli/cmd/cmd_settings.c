@@ -135,14 +135,6 @@ static int set_autolock(Pb__Cluster *c, const char *value, struct sw_error *err)
 	return 0;
 }
 
-static int set_unanswered(Pb__Cluster *c, const char *value, struct sw_error *err)
-{
-	if (!sw_streq(value, "stop") && !sw_streq(value, "continue"))
-		return sw_fail(err, SW_EINVAL, "expected stop or continue, not \"%s\"", value);
-	c->stops_unanswered = sw_streq(value, "stop");
-	return 0;
-}
-
 static int set_image_check(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	bool is_now = sw_streq(value, "now");
@@ -408,7 +400,6 @@ static const struct {
 	{"addr-pool-add", add_pool},
 	{"data-format-upgrade", set_format_upgrade},
 	{"autolock", set_autolock},
-	{"unanswered", set_unanswered},
 	{"image-check", set_image_check},
 	{"encrypt-ingress", set_encrypt_ingress},
 	{"entry-address", clear_entry_addresses},
@@ -486,9 +477,6 @@ static int try_update(struct cli *cli, struct sw_error *err)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "--http-eab-secret needs format version 0.3: see \"swarmctl cluster "
 			     "inspect\"");
-	if (rc == 0 && cluster_reply->cluster->stops_unanswered)
-		rc = format_require(format_version_of_cluster(cluster_reply->cluster),
-				    FEATURE_UNANSWERED_STOP, "--unanswered stop", err);
 	if (rc == 0 && cluster_reply->cluster->image_check != NULL)
 		rc = format_require(format_version_of_cluster(cluster_reply->cluster),
 				    FEATURE_IMAGE_CHECKS, "--image-check", err);

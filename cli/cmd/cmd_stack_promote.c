@@ -40,9 +40,8 @@ static int confirm_and_begin(struct cli *cli, Pb__StackPromoteReply **ret, struc
 		print_plan(cli, reply);
 		if (cli_flag_is_on(cli, "dry-run"))
 			return 0;
-		if (!cli_confirm(cli, ASK_PROMOTE_STANDBY, "Promote?"))
-			return sw_fail(err, SW_ECANCELED,
-				       "nothing was promoted (--yes skips the question)");
+		if (cli_confirm(cli, "Promote?", "nothing was promoted", err) != 0)
+			return err->code;
 		request.confirmed_key = reply->key;
 	}
 	return sw_fail(err, SW_EUNAVAIL,

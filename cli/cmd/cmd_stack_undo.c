@@ -24,7 +24,6 @@ static bool parse_entry(const char *text, uint64_t *ret)
 static int read_number(struct cli *cli, uint64_t *ret, struct sw_error *err)
 {
 	const char *stack = cli->args[0];
-	const struct question question = {ASK_UNDO};
 	uint64_t misplaced;
 
 	bool has_entry = cli->n_args > 1 && parse_entry(cli->args[1], ret);
@@ -41,7 +40,7 @@ static int read_number(struct cli *cli, uint64_t *ret, struct sw_error *err)
 			       cli->args[1], stack);
 	if (has_entry)
 		return 0;
-	if (cli_flag_is_on(cli, "dry-run") || question_will_be_asked(cli_reporter(cli), &question))
+	if (cli_flag_is_on(cli, "dry-run") || question_is_possible(cli_reporter(cli)))
 		return 0;
 	return sw_fail(
 		err, SW_EINVAL,
@@ -52,16 +51,11 @@ static int read_number(struct cli *cli, uint64_t *ret, struct sw_error *err)
 
 static int confirm(const struct undo *u, struct sw_error *err)
 {
-	const struct question question = {ASK_UNDO, "Go on?", u->client};
-	enum answer answer = question_ask(u->out, &question);
-
-	if (answer == ANSWER_UNASKED)
-		return sw_fail(
-			err, SW_EPRECOND,
-			"nothing was undone, because there is no terminal to ask on. To go on, "
-			"run: swarmctl stack undo --yes %s d%" PRIu64,
-			u->stack, u->number);
-	return answer == ANSWER_YES ? 0 : sw_fail(err, SW_ECANCELED, "nothing was undone");
+	if (question_ask(u->out, &(struct question){"Go on?"}) == ANSWER_YES)
+		return 0;
+	return sw_fail(err, SW_ECANCELED,
+		       "nothing was undone. To go on, run: swarmctl stack undo --yes %s d%" PRIu64,
+		       u->stack, u->number);
 }
 
 int cmd_stack_undo(struct cli *cli, struct sw_error *err)

@@ -331,14 +331,9 @@ static int confirm(const struct upgrade *u, struct sw_error *err)
 	size_t n = count_pending(u);
 	sw_autofree char *text = sw_asprintf("Upgrade %zu node%s to %s? Containers keep running.",
 					     n, n == 1 ? "" : "s", u->goal.version);
-	const struct question question = {ASK_UPGRADE_CLUSTER, text, u->cli->client};
-	enum answer answer = question_ask(cli_reporter(u->cli), &question);
 
-	if (answer == ANSWER_UNASKED)
-		return sw_fail(err, SW_EPRECOND,
-			       "nothing was upgraded, because there is no terminal to ask on. To "
-			       "agree, add --yes");
-	return answer == ANSWER_YES ? 0 : sw_fail(err, SW_ECANCELED, "nothing was upgraded");
+	return question_confirm(cli_reporter(u->cli), &(struct question){text},
+				"nothing was upgraded", err);
 }
 
 /* The switch ends the time in which nodes can be downgraded, so it is left to the leader or the user. */

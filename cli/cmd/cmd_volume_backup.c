@@ -434,20 +434,6 @@ static bool warn_about_scope(const Pb__VolumeBackupsReply *r, const struct resto
 	return needs_consent;
 }
 
-static int ask_for_consent(struct cli *cli, enum question_id id, struct sw_error *err)
-{
-	const struct question question = {id, "Restore all the same?", cli->client};
-	enum answer answer = question_ask(cli_reporter(cli), &question);
-
-	if (answer == ANSWER_UNASKED)
-		return sw_fail(err, SW_EPRECOND,
-			       "nothing was restored, because more than %s would change and there "
-			       "is no terminal to ask on: pass --yes, or restore it alone with "
-			       "--as NAME",
-			       cli->args[0]);
-	return answer == ANSWER_YES ? 0 : sw_fail(err, SW_ECANCELED, "nothing was restored");
-}
-
 static int review_table(struct cli *cli, const Pb__VolumeBackupsReply *r, struct restore_table *t,
 			struct sw_error *err)
 {
@@ -459,9 +445,17 @@ static int review_table(struct cli *cli, const Pb__VolumeBackupsReply *r, struct
 		concerns_a_person |= warn_about_row(cli, t, &t->rows[i]);
 	if (replaces_nothing)
 		return 0;
-	if (warn_about_scope(r, t))
-		return ask_for_consent(cli, ASK_INCOMPLETE_BACKUP, err);
-	return concerns_a_person ? ask_for_consent(cli, ASK_DOUBTFUL_BACKUP, err) : 0;
+	const struct question question = {"Restore all the same?"};
+
+	if (!warn_about_scope(r, t) && !concerns_a_person)
+		return 0;
+	if (question_ask(cli_reporter(cli), &question) == ANSWER_YES)
+		return 0;
+	return sw_fail(
+		err, SW_ECANCELED,
+		"nothing was restored. To go on all the same, add --yes. To restore %s alone "
+		"under another name, add --as NAME",
+		cli->args[0]);
 }
 
 int cmd_volume_restore(struct cli *cli, struct sw_error *err)

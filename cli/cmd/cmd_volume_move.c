@@ -248,12 +248,9 @@ static int confirm_and_follow(struct cli *cli, enum cli_method method, ProtobufC
 			return volume_follow_operation(cli, reply, err);
 		for (size_t i = 0; i < reply->n_warnings; i++)
 			cli_warn("%s", reply->warnings[i]);
-		if (!cli_confirm(cli,
-				 method == METHOD_VolumePromote ? ASK_PROMOTE_STANDBY
-								: ASK_ADOPT_COPY,
-				 reply->question))
-			rc = sw_fail(err, SW_ECANCELED, "nothing was %s (--yes skips the question)",
-				     participle);
+		sw_autofree char *outcome = sw_asprintf("nothing was %s", participle);
+
+		rc = cli_confirm(cli, reply->question, outcome, err);
 		*confirmed_node_id = reply->node_id;
 	}
 	return rc;

@@ -85,8 +85,6 @@ static const struct cli_option join_options[] = {
 		{"dispatcher-heartbeat", 0, "DURATION",                                           \
 		 "Interval between node heartbeats (default 1s)"},                                \
 		{"autolock", 0, NULL, "Require an unlock key to start a manager after a reboot"}, \
-		{"unanswered", 0, "ACTION",                                                       \
-		 "When a question's countdown ends: continue (default) or stop"},                 \
 		{"image-check", 0, "WHEN",                                                        \
 		 "Look for newer images of deployed tags: daily (default), off or now"},          \
 		{"cert-expiry", 0, "DURATION",                                                    \
@@ -124,7 +122,6 @@ static const struct cli_option cluster_upgrade_options[] = {
 	{"force", 'f', NULL, "Also install on nodes that already have this version"},
 	{"dry-run", 0, NULL, "Only check the logins and the packages, and show the order"},
 	{"confirm", 0, NULL, "Ask first, and end at once if every node has this version"},
-	{"yes", 'y', NULL, "With --confirm, do not ask"},
 	{0},
 };
 
@@ -404,7 +401,6 @@ static const struct cli_option deploy_options[] = {
 	WRITABLE_SOURCE_OPTIONS,
 	REFUSE_RISKS,
 	NO_BACKUP,
-	YES_TO_RISKS,
 	BESIDE_DOCKER,
 	{"build", 0, NULL, "Build images before deploying"},
 	{"renew-anon-volumes", 'V', NULL, "Give the tasks new, empty anonymous volumes"},
@@ -471,7 +467,6 @@ static const struct cli_option stack_restore_options[] = {
 	{"release", 0, NULL, "Also deploy the release that wrote the data (needs --keep-cluster)"},
 	{"snapshot", 0, "ID", "Use this backup"},
 	TASKS_TIMEOUT,
-	{"yes", 'y', NULL, "Do not ask if the backup lacks data, or affects another stack"},
 	{0},
 };
 
@@ -484,7 +479,6 @@ static const struct cli_option volume_restore_options[] = {
 	QUIET_NO_PROGRESS,
 	{"origin", 0, "NAME", "Choose among the backups that this cluster wrote"},
 	{"snapshot", 0, "ID", "Use this backup"},
-	{"yes", 'y', NULL, "Do not ask before other volumes are replaced or emptied"},
 	TASKS_TIMEOUT,
 	{0},
 };
@@ -650,8 +644,7 @@ const struct command cli_commands[] = {
 	 OPTIONS({"dry-run", 0, NULL, "Only list what exists nowhere else"}, LEAVE_OTHER_DATA,
 		 QUIET_NO_PROGRESS,
 		 {"timeout", 0, "DURATION",
-		  "Stop waiting for a step after this time (default 15m)"},
-		 {"yes", 'y', NULL, "Do not ask first"}),
+		  "Stop waiting for a step after this time (default 15m)"}),
 	 cmd_node_retire, 1, 1, false},
 	{"node rm", "[OPTIONS] NODE...", "Remove one or more nodes",
 	 OPTIONS({"force", 'f', NULL, "Remove a node even if it is not down"}), cmd_node_rm, 1,
@@ -753,7 +746,7 @@ const struct command cli_commands[] = {
 	{"stack rollback", "[OPTIONS] STACK [GENERATION]",
 	 "Roll a stack back to an earlier generation (see \"swarmctl stack history\")",
 	 OPTIONS({"dry-run", 0, NULL, "Only show what would change"}, PLAN_FORMAT, SHOW_ENV, CARRY,
-		 REFUSE_RISKS, YES_TO_RISKS, DETACH, TIMEOUT, QUIET_NO_PROGRESS),
+		 REFUSE_RISKS, DETACH, TIMEOUT, QUIET_NO_PROGRESS),
 	 cmd_stack_rollback, 1, 2, false},
 	{"stack history", "[OPTIONS] STACK", "List a stack's deploys, and the changes of its data",
 	 OPTIONS({"all", 'a', NULL, "List the changes of data even if the output is no terminal"},
@@ -782,14 +775,12 @@ const struct command cli_commands[] = {
 	 OPTIONS({"common-instant", 0, NULL,
 		  "Take the data on the other nodes back to the same instant, and keep it too"},
 		 DETACH, {"dry-run", 0, NULL, "Only show what would be given up"},
-		 QUIET_NO_PROGRESS, TASKS_TIMEOUT,
-		 {"yes", 'y', NULL, "Do not ask before giving up the last changes"}),
+		 QUIET_NO_PROGRESS, TASKS_TIMEOUT),
 	 cmd_stack_promote, 1, 1, false},
 	{"stack undo", "[OPTIONS] STACK [ENTRY]",
 	 "Return a stack's data and release to just before an entry of its history",
 	 OPTIONS({"dry-run", 0, NULL, "Only show what would return, and what would be set aside"},
-		 QUIET_NO_PROGRESS, TASKS_TIMEOUT,
-		 {"yes", 'y', NULL, "Do not ask before setting the later writes aside"}),
+		 QUIET_NO_PROGRESS, TASKS_TIMEOUT),
 	 cmd_stack_undo, 1, 2, false},
 	{"stack ps", "[OPTIONS] STACK", "List the tasks in the stack", PS_OPTIONS, cmd_stack_ps, 1,
 	 1, false},
@@ -887,19 +878,18 @@ const struct command cli_commands[] = {
 	 OPTIONS(DETACH,
 		 {"force", 0, NULL,
 		  "Go without the last changes, even if the volume's node seems to be up"},
-		 QUIET_NO_PROGRESS, TASKS_TIMEOUT,
-		 {"yes", 'y', NULL, "Do not ask before giving up the last changes"}),
+		 QUIET_NO_PROGRESS, TASKS_TIMEOUT),
 	 cmd_volume_promote, 1, 1, false},
 	{"volume adopt", "[OPTIONS] VOLUME [NODE]",
 	 "Run a volume's tasks on the data that a node has, or has kept",
 	 OPTIONS({"alone", 0, NULL, "Put back no other data that was kept at the same time"},
 		 DETACH, {"from", 0, "KEPT", "Put this kept data back, such as db.kept-2"},
-		 QUIET_NO_PROGRESS, TASKS_TIMEOUT, {"yes", 'y', NULL, "Do not ask first"}),
+		 QUIET_NO_PROGRESS, TASKS_TIMEOUT),
 	 cmd_volume_adopt, 1, 2, false},
 	{"volume carry", "[OPTIONS] OLD [NEW]",
 	 "Copy data that was left behind to what has taken its place, or to NEW",
 	 OPTIONS({"dry-run", 0, NULL, "Only show what would be copied"}, QUIET_NO_PROGRESS,
-		 TASKS_TIMEOUT, {"yes", 'y', NULL, "Do not ask before the copy replaces files"}),
+		 TASKS_TIMEOUT),
 	 cmd_volume_carry, 1, 2, false},
 	{"volume take-over", "[OPTIONS] PATH...",
 	 "Copy a host's directory into its stack, so that it can move and be backed up",

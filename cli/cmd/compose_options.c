@@ -127,7 +127,6 @@ const struct cli_option up_options[] = {
 	QUIET_STEPS,
 	REFUSE_RISKS,
 	NO_BACKUP,
-	YES_TO_RISKS,
 	{0},
 };
 
@@ -214,7 +213,6 @@ const struct cli_option compose_create_options[] = {
 	{"quiet-pull", 0, NULL, "Accepted for compatibility; pulls show no progress"},
 	REFUSE_RISKS,
 	NO_BACKUP,
-	YES_TO_RISKS,
 	{0},
 };
 
@@ -335,7 +333,6 @@ const struct cli_option compose_run_options[] = {
 	{"volume", 'v', "SOURCE:TARGET", "Mount a volume, or a path of the node (can be repeated)"},
 	REFUSE_RISKS,
 	NO_BACKUP,
-	YES_TO_RISKS,
 	{0},
 };
 
@@ -344,7 +341,6 @@ const struct cli_option compose_scale_options[] = {
 	{"dry-run", 0, NULL, "Only show what would change"},
 	REFUSE_RISKS,
 	NO_BACKUP,
-	YES_TO_RISKS,
 	{0},
 };
 

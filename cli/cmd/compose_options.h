@@ -48,17 +48,14 @@
 		"carry", 0, "OLD[=NEW]",                                                      \
 			"Copy this data to what takes its place, or to NEW (can be repeated)" \
 	}
-#define REFUSE_RISKS                                                                               \
-	{                                                                                          \
-		"refuse-risks", 0, NULL, "If the plan has a risk, change nothing, and exit with 7" \
+#define REFUSE_RISKS                                                                \
+	{                                                                           \
+		"refuse-risks", 0, NULL,                                            \
+			"Exit with 7 at a risk, without a question, also in a plan" \
 	}
 #define NO_BACKUP                                                                                  \
 	{                                                                                          \
 		"no-backup", 0, NULL, "Deploy without the backup that \"before: deploy\" asks for" \
-	}
-#define YES_TO_RISKS                                                                      \
-	{                                                                                 \
-		"yes", 'y', NULL, "Go on without a question, even if the plan has a risk" \
 	}
 /* Options for the relative paths that containers write to. */
 #define WRITABLE_SOURCE_OPTIONS                                                                    \

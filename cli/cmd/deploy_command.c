@@ -180,7 +180,7 @@ static void print_plan(const struct deploy_command *c, const char *source, bool 
 		plan_print(d->out, d->reply, style);
 }
 
-/* A plan changes nothing in any case, so only the option makes its risks a failure, and not the file. */
+/* A plan changes nothing in any case, so only the option makes its risks a failure. */
 static int judge_plan(const struct deploy_command *c, struct sw_error *err)
 {
 	const struct deploy *d = &c->deploy;

@@ -32,8 +32,14 @@ struct top_order {
 };
 int top_run(struct cli *cli, const struct top_order *order, struct sw_error *err) SW_MUST_CHECK;
 
+struct review;
+/** Returns the review for a change to single services. The command must have its client (cmd_service.c). */
+struct review service_review_begin(struct cli *cli);
+/** Settles the risks of each SERVICE=REPLICAS, and changes nothing (cmd_service.c). */
+int services_review_scaling(struct review *review, char *const *pairs,
+			    struct sw_error *err) SW_MUST_CHECK;
 /** Applies each SERVICE=REPLICAS, and if `waits`, then waits for those services (cmd_service.c). */
-int services_scale(struct cli *cli, char *const *pairs, bool waits,
+int services_scale(struct cli *cli, struct review *review, char *const *pairs, bool waits,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Removes a stack and waits until it is gone. Reports what it removes as progress (cmd_stack.c). */
 int stack_remove(struct cli *cli, const char *ref, struct sw_error *err) SW_MUST_CHECK;

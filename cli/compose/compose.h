@@ -128,7 +128,6 @@ struct compose_object_position { /* where a service, network, volume, secret or 
 struct compose_result {
 	char *name;                  /* of the stack */
 	char *context;               /* from x-context, or NULL */
-	bool refuses_risks;          /* by x-swarm-risks */
 	char **omitted_services;     /* full names of the inactive or unselected services */
 	char **own_volumes;          /* full names of the declared volumes that are not external */
 	char **volume_names;         /* KEY=FULL_NAME for each declared volume */

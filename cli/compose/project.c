@@ -418,7 +418,6 @@ void loader_describe_project(struct compose_loader *l, const struct yaml_node *r
 
 	ret->name = sw_strdup(l->stack_name);
 	ret->context = sw_is_empty(context) ? NULL : sw_strdup(context);
-	ret->refuses_risks = sw_streq(yaml_get_text(root, "x-swarm-risks") ?: "", "refuse");
 	ret->project_dir = sw_strdup(l->project_dir);
 	ret->is_named_after_directory = l->is_named_after_directory;
 	if (l->options->compose_rules) {

@@ -6,7 +6,6 @@
 #include "cli/deploy/risk_terms.h"
 #include "cli/output/plan.h"
 #include "proto/deploy/plan.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 
 void deploy_fini(struct deploy *d)
@@ -35,7 +34,6 @@ struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *requ
 {
 	const struct facts *facts = &d->facts;
 	const char *former = d->files != NULL ? project_get_former_stack(d->files) : NULL;
-	bool file_refuses = d->project != NULL && d->project->refuses_risks;
 	Pb__RiskTerms *terms = msg_new(&pb__risk_terms__descriptor);
 
 	if (d->agreed != NULL) /* its pairs include those of the options */
@@ -56,9 +54,8 @@ struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *requ
 		.client = d->client,
 		.out = d->out,
 		.request = request,
-		.policy = review_choose_policy(d->out, d->intent->refuses_risks, file_refuses),
+		.policy = d->intent->refuses_risks ? RISKS_REFUSE : RISKS_ASK,
 		.is_read_only = facts->project != NULL && project_caller_is_viewer(facts->project),
-		.leader_is_known = format_has(facts->format, FEATURE_RISK_TERMS),
 		.terms = terms,
 		.clearing = {d->client, d->out, d->intent->timeout_ms},
 	};

@@ -221,17 +221,6 @@ static int check_node(const struct carry_check *check, const Pb__CarryList *carr
 	return 0;
 }
 
-/* A script has said what it wants, so only a person can stop the copy. */
-static int confirm(const struct carry_check *check, struct sw_error *err)
-{
-	const struct question question = {ASK_REPLACE_FILES, "Copy the files all the same?",
-					  check->client};
-
-	if (question_ask(check->out, &question) != ANSWER_YES)
-		return sw_fail(err, SW_ECANCELED, "nothing was changed");
-	return 0;
-}
-
 int carry_check_list(const struct carry_check *check, const Pb__CarryList *carries,
 		     struct sw_error *err)
 {
@@ -244,22 +233,14 @@ int carry_check_list(const struct carry_check *check, const Pb__CarryList *carri
 		    check_node(check, carries, node_id, &replaces_files, err) != 0)
 			return err->code;
 	}
-	return replaces_files && check->may_ask ? confirm(check, err) : 0;
+	if (!replaces_files || !check->may_ask)
+		return 0;
+	return question_confirm(check->out, &(struct question){"Copy the files all the same?"},
+				"nothing was changed", err);
 }
 
 int carry_check_plan(const struct carry_check *check, const Pb__StackApplyReply *plan,
 		     struct sw_error *err)
 {
-	if (plan->carries != NULL)
-		return carry_check_list(check, plan->carries, err);
-	if (plan->risk_report != NULL)
-		return 0; /* such a manager lists all copies */
-	reporter_warn(check->out,
-		      "--carry-data: the managers' release is older than 0.5. It does not check "
-		      "for room, and may also copy the files of mounts that changed long ago");
-	if (!check->may_ask || !question_is_possible(check->out))
-		return 0;
-	for (size_t i = 0; i < plan->n_notes; i++)
-		reporter_warn(check->out, "%s", plan->notes[i]);
-	return confirm(check, err);
+	return plan->carries != NULL ? carry_check_list(check, plan->carries, err) : 0;
 }

@@ -41,7 +41,7 @@ struct deploy_intent {
 	bool reruns_finished; /* containers that have exited run again, although they are unchanged */
 	bool no_start;
 	bool skips_backup;  /* despite "before: deploy" */
-	bool refuses_risks; /* without a question, whatever the files say */
+	bool refuses_risks; /* without a question */
 
 	uint64_t timeout_ms; /* for the wait until the services could start; 0 for the default */
 	bool is_dry_run;

@@ -10,6 +10,7 @@
 #include "cli/output/risks.h"
 #include "cli/output/two_sets.h"
 #include "proto/deploy/legacy.h"
+#include "proto/deploy/risk.h"
 #include "proto/msg.h"
 
 /* An answer may lead to further wishes, and other people's deploys to further risks. */
@@ -19,16 +20,6 @@ void review_fini(struct review *r)
 {
 	msg_cleanup(&r->terms);
 	clearing_fini(&r->clearing);
-}
-
-enum risk_policy review_choose_policy(const struct reporter *out, bool option_refuses,
-				      bool file_refuses)
-{
-	if (option_refuses)
-		return RISKS_REFUSE;
-	if (out->says_yes)
-		return RISKS_WARN;
-	return file_refuses ? RISKS_ASK_OR_REFUSE : RISKS_ASK_OR_WARN;
 }
 
 /* ---- the call ---- */
@@ -73,8 +64,17 @@ static int call_leader(struct review *r, bool is_dry_run, Pb__StackApplyReply **
 
 static bool has_wishes(const Pb__RiskReport *report)
 {
-	return report != NULL &&
-	       report->n_wanted_images + report->n_wanted_data + report->n_wanted_access > 0;
+	return report != NULL && risk_report_has_wishes(report);
+}
+
+/* Returns false if the report has no wishes, or if their rounds are used up. */
+static bool answer_wishes(struct review *r, const Pb__RiskReport *report)
+{
+	if (!has_wishes(report) || r->n_fact_rounds == FACT_ROUNDS_MAX)
+		return false;
+	r->n_fact_rounds++;
+	risk_facts_answer(r->client, r->is_read_only, report, r->terms);
+	return true;
 }
 
 static bool is_held(const Pb__StackApplyReply *reply)
@@ -109,6 +109,7 @@ static int call_with_facts(struct review *r, bool is_dry_run, Pb__StackApplyRepl
 			   struct sw_error *err)
 {
 	terms_of(r)->holds = true;
+	r->terms->answers_loose = true;
 	for (;;) {
 		if (call_leader(r, is_dry_run, reply, err) != 0)
 			return err->code;
@@ -119,11 +120,8 @@ static int call_with_facts(struct review *r, bool is_dry_run, Pb__StackApplyRepl
 				return err->code;
 			continue;
 		}
-		if (!is_open || !has_wishes((*reply)->risk_report) ||
-		    r->n_fact_rounds == FACT_ROUNDS_MAX)
+		if (!is_open || !answer_wishes(r, (*reply)->risk_report))
 			return 0;
-		r->n_fact_rounds++;
-		risk_facts_answer(r->client, r->is_read_only, (*reply)->risk_report, r->terms);
 	}
 }
 
@@ -185,7 +183,7 @@ static size_t count_carriable(const Pb__RiskTerms *terms, const struct news *new
 	return n;
 }
 
-enum verdict { VERDICT_STOP, VERDICT_GO_ON, VERDICT_CARRY, VERDICT_REFUSE };
+enum verdict { VERDICT_STOP, VERDICT_GO_ON, VERDICT_CARRY };
 
 static void record_verdict(Pb__RiskTerms *terms, const struct news *news, enum verdict verdict)
 {
@@ -206,34 +204,21 @@ static void record_verdict(Pb__RiskTerms *terms, const struct news *news, enum v
 	}
 }
 
-bool review_may_refuse(const struct review *r)
+static enum verdict ask(const struct review *r, const struct news *news)
 {
-	return r->policy == RISKS_REFUSE || r->policy == RISKS_ASK_OR_REFUSE;
-}
-
-static enum verdict ask(const struct review *r, const struct news *news, enum verdict fallback)
-{
-	struct question question = {fallback == VERDICT_GO_ON ? ASK_RISK : ASK_REFUSED_RISK,
-				    "Go on all the same?", r->client};
+	struct question question = {"Go on all the same?"};
 
 	if (count_carriable(r->terms, news) > 0) {
 		question.text = "Go on?";
 		question.third_answer = "carry";
 		question.choices =
-			"[c]arry the data to its new place first, [y]es without it, [n]o";
+			"[c]arry the data to its new place first, [y]es without it, [N]o:";
 	}
-	switch (question_ask(r->out, &question)) {
-	case ANSWER_YES:
-		return VERDICT_GO_ON;
-	case ANSWER_THIRD:
+	enum answer answer = question_ask(r->out, &question);
+
+	if (answer == ANSWER_THIRD)
 		return VERDICT_CARRY;
-	case ANSWER_NO:
-		return VERDICT_STOP;
-	case ANSWER_UNASKED:
-	case ANSWER_SILENCE:
-		break;
-	}
-	return VERDICT_REFUSE;
+	return answer == ANSWER_YES ? VERDICT_GO_ON : VERDICT_STOP;
 }
 
 static void show(const struct review *r, const struct news *news, bool is_warning)
@@ -263,37 +248,12 @@ static void show_data(const struct review *r, const struct news *news)
 		}
 }
 
-static int refuse(const struct reporter *out, enum risk_policy policy, struct sw_error *err)
+static int refuse_by_option(const struct reporter *out, struct sw_error *err)
 {
 	if (out->exit_status != NULL)
 		*out->exit_status = EXIT_REFUSED;
-	if (policy == RISKS_REFUSE)
-		return sw_fail(err, SW_EPRECOND,
-			       "nothing was changed, because --refuse-risks allows no risk");
 	return sw_fail(err, SW_EPRECOND,
-		       "nothing was changed, because the file has \"x-swarm-risks: refuse\". To go "
-		       "on all the same, add --yes");
-}
-
-static int refuse_for_missing_file(const struct reporter *out, const char *file,
-				   struct sw_error *err)
-{
-	if (out->exit_status != NULL)
-		*out->exit_status = EXIT_REFUSED;
-	return sw_fail(
-		err, SW_EPRECOND,
-		"nothing was changed, because the last deploy had \"x-swarm-risks: refuse\", "
-		"and this one lacks its file %.200s. To go on all the same, add --yes",
-		file);
-}
-
-static int fail_to_judge(enum risk_policy policy, struct sw_error *err)
-{
-	return sw_fail(err, SW_EPRECOND,
-		       "nothing was changed: %s needs release 0.5 on the managers, because older "
-		       "ones can't tell a plan's risks%s",
-		       policy == RISKS_REFUSE ? "--refuse-risks" : "\"x-swarm-risks: refuse\"",
-		       policy == RISKS_REFUSE ? "" : ". To go on all the same, add --yes");
+		       "nothing was changed, because --refuse-risks allows no risk");
 }
 
 /* Questions about guesses would teach people to answer yes. */
@@ -308,29 +268,20 @@ static bool is_worth_asking(const struct news *news)
 int review_decide(struct review *r, const Pb__RiskReport *report, struct sw_error *err)
 {
 	sw_auto(news) struct news news = find_news(terms_of(r), report);
-	bool may_ask = r->policy == RISKS_ASK_OR_WARN || r->policy == RISKS_ASK_OR_REFUSE;
-	bool inherits_refusal =
-		r->policy == RISKS_ASK_OR_WARN && report != NULL && report->n_refusing_files > 0;
-	enum verdict verdict =
-		review_may_refuse(r) || inherits_refusal ? VERDICT_REFUSE : VERDICT_GO_ON;
-	bool asks = may_ask && (verdict == VERDICT_REFUSE || is_worth_asking(&news)) &&
-		    question_is_possible(r->out);
+	bool needs_yes = r->policy == RISKS_ASK && !r->out->says_yes && is_worth_asking(&news);
+	enum verdict verdict = VERDICT_GO_ON;
 
-	if (report == NULL && verdict == VERDICT_REFUSE)
-		return fail_to_judge(r->policy, err);
 	if (news.n_risks == 0)
 		return 0;
-	show(r, &news, /* is_warning */ !asks && verdict == VERDICT_GO_ON);
-	if (asks) {
+	show(r, &news, /* is_warning */ !needs_yes && r->policy != RISKS_REFUSE);
+	if (r->policy == RISKS_REFUSE)
+		return refuse_by_option(r->out, err);
+	if (needs_yes && question_is_possible(r->out))
 		show_data(r, &news);
-		verdict = ask(r, &news, verdict);
-	}
-	if (verdict == VERDICT_REFUSE && inherits_refusal)
-		return refuse_for_missing_file(r->out, report->refusing_files[0], err);
-	if (verdict == VERDICT_REFUSE)
-		return refuse(r->out, r->policy, err);
+	if (needs_yes)
+		verdict = ask(r, &news);
 	if (verdict == VERDICT_STOP)
-		return sw_fail(err, SW_ECANCELED, "nothing was changed");
+		return question_refuse(r->out, "nothing was changed", err);
 	record_verdict(r->terms, &news, verdict);
 	return 0;
 }
@@ -338,9 +289,9 @@ int review_decide(struct review *r, const Pb__RiskReport *report, struct sw_erro
 int review_refuse_plan(const struct reporter *out, const Pb__StackApplyReply *plan,
 		       struct sw_error *err)
 {
-	if (plan->risk_report == NULL)
-		return fail_to_judge(RISKS_REFUSE, err);
-	return plan->risk_report->n_risks > 0 ? refuse(out, RISKS_REFUSE, err) : 0;
+	bool has_risks = plan->risk_report != NULL && plan->risk_report->n_risks > 0;
+
+	return has_risks ? refuse_by_option(out, err) : 0;
 }
 
 /* ---- the steps ---- */
@@ -373,14 +324,7 @@ static int check_copies(const struct review *r, const Pb__StackApplyReply *plan,
 
 static int make_dry_run(struct review *r, Pb__StackApplyReply **plan, struct sw_error *err)
 {
-	if (call_with_facts(r, /* is_dry_run */ true, plan, err) != 0)
-		return err->code;
-	if ((*plan)->risk_report == NULL && r->terms->n_carries > 0)
-		return sw_fail(
-			err, SW_EPRECOND,
-			"nothing was changed: --carry needs release 0.5 on the managers. "
-			"Release 0.4 has --carry-data, for a mount that gets another source");
-	return 0;
+	return call_with_facts(r, /* is_dry_run */ true, plan, err);
 }
 
 int review_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err)
@@ -455,12 +399,11 @@ int review_preview(struct review *r, struct sw_error *err)
 	return 0;
 }
 
-/* Copies stop tasks as soon as the managers agree, and an older manager would not hold the call. */
+/* Copies stop tasks as soon as the managers agree, so the room for them is checked first. */
 static bool needs_dry_run(struct review *r)
 {
 	(void)terms_of(r);
-	return !r->is_settled &&
-	       (asks_for_copies(r) || (review_may_refuse(r) && !r->leader_is_known));
+	return !r->is_settled && asks_for_copies(r);
 }
 
 /* The leader may have applied the deploy with risks that it did not hold it for. */
@@ -469,9 +412,6 @@ static void finish(struct review *r, const Pb__StackApplyReply *reply)
 	sw_auto(news) struct news news = find_news(r->terms, reply->risk_report);
 
 	show(r, &news, /* is_warning */ true);
-	if (reply->risk_report == NULL && r->terms->n_carries > 0)
-		reporter_warn(r->out, "nothing was carried, because a manager of an older release "
-				      "has just become the leader");
 }
 
 int review_apply(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err)
@@ -503,6 +443,31 @@ int review_apply(struct review *r, Pb__StackApplyReply **ret, struct sw_error *e
 		}
 		if (back_up_if_wanted(r, *ret, err) != 0)
 			return err->code;
+	}
+	return fail_as_restless(err);
+}
+
+/* ---- a single service ---- */
+
+int review_call_for_service(struct review *r, enum cli_method method, ProtobufCMessage *request,
+			    Pb__RiskTerms **terms, Pb__IdReply **ret, struct sw_error *err)
+{
+	*terms = terms_of(r);
+	r->terms->holds = r->terms->answers_loose = true;
+	r->n_fact_rounds = 0; /* each call of a command has its share */
+	for (unsigned i = 0; i < FACT_ROUNDS_MAX + DECISIONS_MAX; i++) {
+		msg_free((ProtobufCMessage *)take_ptr(ret));
+		if (client_call(r->client, method, request, ret, err) != 0)
+			return err->code;
+		const Pb__RiskReport *report = (*ret)->risk_report;
+
+		if (report == NULL || !report->is_held)
+			return 0;
+		if (answer_wishes(r, report))
+			continue;
+		if (review_decide(r, report, err) != 0)
+			return err->code;
+		r->terms->holds = !has_wishes(report); /* otherwise the leader's guess must do */
 	}
 	return fail_as_restless(err);
 }

@@ -9,24 +9,20 @@
 #include "cli/client/reporter.h"
 #include "cli/deploy/obstacles.h"
 
-/** What becomes of a deploy with risks. */
+/** What becomes of a change with risks. */
 enum risk_policy {
-	RISKS_ASK_OR_WARN,   /* a person decides; without one, it goes on after a warning */
-	RISKS_ASK_OR_REFUSE, /* the same, but without a person it is refused */
-	RISKS_REFUSE,
-	RISKS_WARN,
+	RISKS_ASK,    /* it needs a yes, but a guess is only a warning */
+	RISKS_REFUSE, /* --refuse-risks: nobody is asked, and a guess counts too */
+	RISKS_WARN,   /* the yes has been given to a larger change, of which this is a step */
 };
-enum risk_policy review_choose_policy(const struct reporter *out, bool option_refuses,
-				      bool file_refuses);
 
 struct review {
 	/* The caller sets these, and zeroes the rest. */
 	struct client *client;
 	const struct reporter *out;
-	ProtobufCMessage *request; /* a StackApplyRequest or a StackRollbackRequest */
+	ProtobufCMessage *request; /* a StackApplyRequest or a StackRollbackRequest, or NULL */
 	enum risk_policy policy;
-	bool is_read_only;    /* the caller is known to be able to plan only */
-	bool leader_is_known; /* any manager that may lead holds a call with risks */
+	bool is_read_only; /* the caller is known to be able to plan only */
 	Pb__RiskTerms
 		*terms; /* owned; may be NULL, or have `carries`, `files` and `former_stacks` */
 	/* For any other request, makes its dry run with `terms`. Only review_plan may then be used. */
@@ -40,7 +36,6 @@ struct review {
 };
 /** The request points to the terms until then. */
 void review_fini(struct review *r);
-bool review_may_refuse(const struct review *r);
 
 /** Makes a dry run that has all the facts. Prints no risk. The caller frees *ret, even after an error. */
 int review_plan(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -58,7 +53,14 @@ int review_settle(struct review *r, struct sw_error *err) SW_MUST_CHECK;
 int review_preview(struct review *r, struct sw_error *err) SW_MUST_CHECK;
 /** Makes the real call. Each risk is printed once. The caller frees *ret, even after an error. */
 int review_apply(struct review *r, Pb__StackApplyReply **ret, struct sw_error *err) SW_MUST_CHECK;
-/** Only decides, for a change that is no deploy. `report` is NULL if the managers are too old. */
+/**
+ * Makes a call that changes or scales one service, or its dry run, until the leader has taken it. `terms`
+ * is the request's member for them. The caller frees *ret, even after an error.
+ */
+int review_call_for_service(struct review *r, enum cli_method method, ProtobufCMessage *request,
+			    Pb__RiskTerms **terms, Pb__IdReply **ret,
+			    struct sw_error *err) SW_MUST_CHECK;
+/** Only decides, for a change that is no deploy. `report` may be NULL. */
 int review_decide(struct review *r, const Pb__RiskReport *report,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** Fails as review_apply would under RISKS_REFUSE. This is for a plan that has been printed. */

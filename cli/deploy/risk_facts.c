@@ -129,13 +129,10 @@ static void ask_about_volume(struct inquiries *list, const Pb__DataFacts *data, 
 static bool is_volume_unwritten(struct client *client, const Pb__NodeUsage *node, const char *name)
 {
 	const Pb__VolumeUsage *usage = volume_find_usage(node, name);
-	bool is_older_node = node->room == NULL;
 
 	if (usage == NULL) /* the managers hide some volumes from a limited operator */
 		return !client_is_scoped(client);
-	if (!is_older_node)
-		return usage->is_as_filled;
-	return !usage->is_partly_measured && usage->written_ms == 0 && usage->n_bytes == 0;
+	return usage->is_as_filled;
 }
 
 static void take_volume_facts(struct client *client, const struct inquiry *q, Pb__RiskTerms *terms)
@@ -302,6 +299,40 @@ static void add_access_questions(struct client *client, bool is_read_only,
 	terms->answers_access |= report->n_wanted_images > 0;
 }
 
+/* ---- containers' own files ---- */
+
+static bool is_about_loose_data(const struct inquiry *q)
+{
+	return q->method == METHOD_Volumes && ((const Pb__VolumesRequest *)q->request)->n_loose > 0;
+}
+
+static void add_loose_questions(const Pb__RiskReport *report, Pb__RiskTerms *terms,
+				struct inquiries *list)
+{
+	for (size_t i = 0; i < report->n_wanted_loose; i++) {
+		const Pb__LooseData *question = report->wanted_loose[i];
+		Pb__VolumesRequest *request = msg_new(&pb__volumes_request__descriptor);
+
+		request->node_id = question->node_id;
+		msg_add(&request->loose, &request->n_loose, msg_clone(&question->base));
+		add_inquiry(list, (struct inquiry){METHOD_Volumes, &request->base, NULL,
+						   terms->n_loose, 1});
+		msg_add(&terms->loose, &terms->n_loose, msg_clone(&question->base));
+	}
+}
+
+static void take_loose_facts(const struct inquiry *q, Pb__RiskTerms *terms)
+{
+	const Pb__UsageReply *reply = (const Pb__UsageReply *)q->reply;
+
+	if (reply->n_nodes != 1 || reply->nodes[0]->n_loose != 1)
+		return;
+	const char *path = reply->nodes[0]->loose[0]->path;
+
+	if (access_example_is_plain(path))
+		msg_set_str(&terms->loose[q->first]->path, path);
+}
+
 /* ---- all wishes ---- */
 
 /* Puts each node's volumes side by side, since they share a call. */
@@ -354,6 +385,7 @@ void risk_facts_answer(struct client *client, bool is_read_only, const Pb__RiskR
 	for (size_t i = first_data; i < terms->n_data; i++)
 		ask_about_data(client, is_read_only, terms->data[i], i, &list);
 	add_access_questions(client, is_read_only, report, terms, &list);
+	add_loose_questions(report, terms, &list);
 	make_calls(client, &list);
 	for (size_t i = 0; i < list.n_items; i++) {
 		const struct inquiry *q = &list.items[i];
@@ -364,6 +396,8 @@ void risk_facts_answer(struct client *client, bool is_read_only, const Pb__RiskR
 			take_image_facts(q, terms);
 		else if (is_about_access(q))
 			take_access_facts(q, terms);
+		else if (is_about_loose_data(q))
+			take_loose_facts(q, terms);
 		else if (q->method == METHOD_Volumes)
 			take_volume_facts(client, q, terms);
 		else

@@ -148,7 +148,6 @@ void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *pro
 		return;
 	sw_autostrv char **paths = sw_strv_split(project->config_files, ',');
 
-	terms->refuses_risks = project->refuses_risks;
 	for (char **path = paths; *path != NULL; path++) {
 		if (is_nameless(*path))
 			continue;

@@ -403,17 +403,7 @@ static int resolve_omitted_stack(struct resolver *r, struct sw_error *err)
 	supply_stack(r);
 	if (r->guesses == NULL)
 		return 0;
-	int rc = consent_ask(r->cli, r->guesses, r->project.earlier_context != NULL, err);
-
-	if (rc == SW_EPRECOND)
-		r->cli->exit_status = EXIT_USAGE;
-	return rc;
-}
-
-/* Such a command goes on after a name that it can't find, and with --force may even succeed. */
-static bool takes_independent_names(const struct command *c)
-{
-	return c->max_args == SIZE_MAX && !command_is_of_compose(c);
+	return consent_ask(r->cli, r->guesses, r->project.earlier_context != NULL, err);
 }
 
 /* Whether `context use`, or the lack of any context, has led to another cluster than the project's. */
@@ -470,46 +460,6 @@ static int point_out_namesakes(struct resolver *r, struct sw_error *err)
 	return 0;
 }
 
-/* Whether the command, given this guess as it was written, could only say that there is no such thing. */
-static bool is_surely_unknown(const struct word *w)
-{
-	bool may_begin_id = sw_id_parse_prefix(w->name, &(uint64_t){0}, &(uint64_t){0});
-
-	return w->argument != NULL && !may_begin_id && !w->lacks_cluster;
-}
-
-/*
- * Lets the command go on with its other names, after `err` has refused the guesses. Those are left out,
- * so that a "no such volume" does not contradict the refusal.
- */
-static int go_on_without_guesses(struct resolver *r, struct sw_error *err)
-{
-	struct cli *cli = r->cli;
-	bool has_failed = !cli_shared_flag(cli, "force"); /* which passes over unknown names */
-	size_t n_kept = 0;
-
-	local_project_unpin(cli, &r->project);
-	for (const struct word *w = r->words; w < r->words + r->n_words; w++)
-		has_failed = has_failed && (!w->is_guess || is_surely_unknown(w));
-	if (!has_failed) {
-		cli_warn("%s", err->msg);
-		return 0;
-	}
-	for (const struct word *w = r->words; w < r->words + r->n_words; w++)
-		if (w->is_guess)
-			free(take_ptr(w->argument));
-	for (size_t i = 0; i < cli->n_args; i++)
-		if (cli->args[i] != NULL)
-			cli->args[n_kept++] = cli->args[i];
-	cli->args[n_kept] = NULL;
-	cli->n_args = n_kept;
-	if (n_kept == 0)
-		return err->code;
-	cli_print_error(cli, err);
-	cli->exit_status = EXIT_FAILED;
-	return 0;
-}
-
 int names_resolve(struct cli *cli, char ***ret_values, struct sw_error *err)
 {
 	sw_auto(resolver) struct resolver r = {cli};
@@ -529,8 +479,6 @@ int names_resolve(struct cli *cli, char ***ret_values, struct sw_error *err)
 		return rc;
 	if (r.guesses != NULL)
 		rc = consent_ask(cli, r.guesses, r.project.earlier_context != NULL, err);
-	if (rc == SW_EPRECOND && takes_independent_names(cli->command))
-		return go_on_without_guesses(&r, err);
 	if (rc == 0)
 		replace_words(&r, ret_values);
 	return rc;

@@ -254,9 +254,9 @@ char *cli_generate_name(const char *image)
 	return name;
 }
 
-bool cli_confirm(struct cli *cli, enum question_id id, const char *text)
+int cli_confirm(struct cli *cli, const char *text, const char *outcome, struct sw_error *err)
 {
-	const struct question question = {id, text, cli->client};
+	const struct question question = {text, .reads_pipe = true};
 
-	return question_ask(cli_reporter(cli), &question) == ANSWER_YES;
+	return question_confirm(cli_reporter(cli), &question, outcome, err);
 }

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "cli/client/cli.h"
-#include "cli/output/question_rows.h"
 #include "proto/condition/service.h"
 
 #include <jansson.h>
@@ -36,8 +35,9 @@ char *cli_format_id(const struct cli *cli, uint64_t id, char out[16]);
 char *cli_format_id_untruncated_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
 /** Removes the rows that --filter does not select. */
 int cli_filter_rows(struct cli *cli, json_t *rows, struct sw_error *err) SW_MUST_CHECK;
-/** Returns whether the command may go on, by the answer or by the question's row. */
-bool cli_confirm(struct cli *cli, enum question_id id, const char *text);
+/** Asks as Docker's commands do, and is otherwise like question_confirm. */
+int cli_confirm(struct cli *cli, const char *text, const char *outcome,
+		struct sw_error *err) SW_MUST_CHECK;
 /**
  * Applies --filter (cli/output/filter.h), and prints the remaining rows according to --format and -q.
  * `default_format` applies if --format is not given, and `headers` overrides the column headers

@@ -5,8 +5,8 @@
 #include "base/str.h"
 #include "manager/control/deploy/compose_labels.h"
 #include "manager/control/deploy/plan_details.h"
-#include "manager/control/deploy/spec_changes.h"
 #include "proto/deploy/plan.h"
+#include "proto/deploy/spec_changes.h"
 #include "proto/msg.h"
 
 #define REASON(name) PB__PLAN_REASON__PLAN_REASON_##name

@@ -3,6 +3,7 @@
  * immutable copy of a service's task spec and ports. A family is a group of revisions that differ
  * only in their placement or pull policy.
  */
+#include "manager/control/data/stack_risks.h"
 #include "manager/control/internal.h"
 
 #include "base/id.h"
@@ -573,8 +574,6 @@ static void warn_about_service(const struct control *c, struct store_tx *tx, Pb_
 
 	if (grants != NULL)
 		msg_add_str(&reply->warnings, &reply->n_warnings, grants);
-	review_change(tx, store_tx_get(tx, PB__KIND__KIND_SERVICE, reply->id), &reply->warnings,
-		      &reply->n_warnings);
 	route_warnings_add(c, tx, &reply->id, 1, &reply->warnings, &reply->n_warnings);
 	secret_variables_add_warnings(c, tx, &reply->warnings, &reply->n_warnings);
 	deploy_backup_warn(tx, &reply->warnings, &reply->n_warnings);
@@ -609,7 +608,7 @@ int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const Prot
 	warn_about_service(c, tx, id_reply);
 	certs_retry_service(tx, r->spec);
 	image_tags_follow_deploy(c, tx, r->spec);
-	return 0;
+	return service_risks_settle(c, tx, r->risk_terms, id_reply, err);
 }
 
 /* Scripts wait for "rollback_completed", which Docker reports even if it replaces no task. */
@@ -658,7 +657,6 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 		       FEATURE_ROLLED_BACK_SPECS))
 		s->rolled_back_spec = take_ptr(&replaced);
 	report_as_rollback(s, store_tx_now(tx));
-	review_change(tx, s, &reply->warnings, &reply->n_warnings);
 	route_warnings_add(c, tx, &s->id, 1, &reply->warnings, &reply->n_warnings);
 	return 0;
 }
@@ -682,7 +680,8 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 		return refuse_standalone_container(old, err);
 	id_reply->id = old->id;
 	if (r->rollback)
-		return roll_back(c, tx, old, id_reply, err);
+		return roll_back(c, tx, old, id_reply, err)
+			       ?: service_risks_settle(c, tx, r->risk_terms, id_reply, err);
 	rc = narrow_and_check_spec(c, tx, adopted_ports_stack_name(c->env.store, old->stack_id),
 				   old->id, r->spec, id_reply, &spec, err);
 	if (rc != 0)
@@ -707,7 +706,7 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 	warn_about_service(c, tx, id_reply);
 	certs_retry_service(tx, r->spec);
 	image_tags_follow_deploy(c, tx, r->spec);
-	return 0;
+	return service_risks_settle(c, tx, r->risk_terms, id_reply, err);
 }
 
 int ctl_tx_for_service_scale(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -741,7 +740,10 @@ int ctl_tx_for_service_scale(struct control *c, struct store_tx *tx, const Proto
 	}
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
 	warn_about_service(c, tx, (Pb__IdReply *)reply);
-	return 0;
+	rc = service_risks_settle(c, tx, r->risk_terms, (Pb__IdReply *)reply, err);
+	if (r->dry_run)
+		store_tx_clear(tx);
+	return rc;
 }
 
 int ctl_tx_for_service_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

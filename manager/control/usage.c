@@ -61,6 +61,9 @@ static void hide_names_of_files(Pb__NodeUsage *n)
 			if (*n->access[i]->files[k]->example != 0)
 				msg_set_str(&n->access[i]->files[k]->example,
 					    ACCESS_UNNAMED_EXAMPLE);
+	for (size_t i = 0; i < n->n_loose; i++)
+		if (*n->loose[i]->path != 0)
+			msg_set_str(&n->loose[i]->path, ACCESS_UNNAMED_EXAMPLE);
 }
 
 static void hide_other_projects(struct ctl_fanout *fanout)
@@ -164,6 +167,14 @@ static int check_may_remove(const struct rights *rights, const char *volume, int
 			      volume, err);
 }
 
+static bool is_task_id_visible(const struct rights *r, uint64_t id)
+{
+	const Pb__Task *t = store_task(r->store, id);
+
+	return t != NULL &&
+	       visible_to(r, PB__KIND__KIND_SERVICE, store_service(r->store, t->service_id));
+}
+
 static int check_within_scope(const struct rights *rights, const Pb__VolumesRequest *r,
 			      int64_t now_ms, struct sw_error *err)
 {
@@ -172,7 +183,7 @@ static int check_within_scope(const struct rights *rights, const Pb__VolumesRequ
 
 	/* The request is passed on to agents, which may know fields that this manager does not. */
 	rest.n_remove = rest.n_remove_on_node = rest.n_measure = rest.n_remove_logs_of_services = 0;
-	rest.n_set_aside = rest.n_access = 0;
+	rest.n_set_aside = rest.n_access = rest.n_loose = 0;
 	rest.measures_disk = false;
 	rest.node_id = 0;
 	rest.remove_logs_of_stack = (char *)"";
@@ -186,6 +197,9 @@ static int check_within_scope(const struct rights *rights, const Pb__VolumesRequ
 	for (size_t i = 0; rc == 0 && i < r->n_access; i++)
 		if (!rights_cover_data(rights, r->access[i]->name))
 			rc = rights_require(rights, NULL, r->access[i]->name, err);
+	for (size_t i = 0; rc == 0 && i < r->n_loose; i++)
+		if (!is_task_id_visible(rights, r->loose[i]->task_id))
+			rc = rights_require(rights, NULL, "that task", err);
 	for (size_t i = 0; rc == 0 && i < r->n_remove; i++)
 		rc = check_may_remove(rights, r->remove[i], now_ms, err);
 	for (size_t i = 0; rc == 0 && i < r->n_set_aside; i++) {
@@ -224,7 +238,8 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	bool reads_files = request->n_measure + request->n_access > 0 || request->measures_disk;
+	bool reads_files = request->n_measure + request->n_access + request->n_loose > 0 ||
+			   request->measures_disk;
 
 	query_nodes(c, s, &volumes_method, m,
 		    removes || reads_files ? REMOVE_TIMEOUT_MS : QUERY_TIMEOUT_MS);

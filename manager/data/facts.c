@@ -5,8 +5,10 @@
 #include "manager/data/internal.h"
 
 #include "base/mem.h"
+#include "base/path.h"
 #include "base/str.h"
 #include "proto/data/access.h"
+#include "proto/deploy/risk.h"
 #include "proto/msg.h"
 
 /* Answers count too, so that the rounds of wishes end. Past these limits, a review guesses. */
@@ -20,9 +22,9 @@ static struct ordered_map_key data_key(const char *name, uint64_t node_id)
 
 static int check_terms(const Pb__RiskTerms *t, struct sw_error *err)
 {
-	const size_t lengths[] = {t->n_accepted,    t->n_images, t->n_data,
-				  t->n_carries,     t->n_files,  t->n_former_stacks,
-				  t->n_image_lines, t->n_access, t->n_backup_runs};
+	const size_t lengths[] = {
+		t->n_accepted,      t->n_images,      t->n_data,   t->n_carries,     t->n_files,
+		t->n_former_stacks, t->n_image_lines, t->n_access, t->n_backup_runs, t->n_loose};
 	bool is_too_big = protobuf_c_message_get_packed_size(&t->base) > TERMS_MAX_BYTES;
 
 	for (size_t i = 0; i < SW_COUNT(lengths); i++)
@@ -142,10 +144,42 @@ const Pb__AccessFacts *review_ask_access(struct data_review *r, const Pb__Access
 	return answer;
 }
 
+const char *review_ask_loose_database(struct data_review *r, const Pb__Task *t)
+{
+	Pb__RiskReport *report = r->report;
+
+	/* A client of release 0.6 would repeat its call for ever, and never answer. */
+	if (r->terms == NULL || !r->terms->answers_loose)
+		return NULL;
+	for (size_t i = 0; i < r->terms->n_loose; i++)
+		if (r->terms->loose[i]->task_id == t->id)
+			return *r->terms->loose[i]->path != 0 ? r->terms->loose[i]->path : NULL;
+	if (r->terms->n_loose + report->n_wanted_loose < ACCESS_QUESTIONS_MAX) {
+		Pb__LooseData *question = msg_new(&pb__loose_data__descriptor);
+
+		question->task_id = t->id;
+		question->node_id = t->node_id;
+		msg_add(&report->wanted_loose, &report->n_wanted_loose, question);
+	}
+	return NULL;
+}
+
 bool review_wants_facts(const struct data_review *r)
 {
-	return r->report->n_wanted_images + r->report->n_wanted_data + r->report->n_wanted_access >
-	       0;
+	return risk_report_has_wishes(r->report);
+}
+
+bool review_is_store(struct data_review *r, const Pb__Service *s, const char *target)
+{
+	const Pb__ImageFacts *image = review_ask_image(r, s->spec->task->container->image);
+
+	for (size_t i = 0; image != NULL && i < image->n_volumes; i++) {
+		sw_autofree char *volume = sw_path_clean_absolute(image->volumes[i]);
+
+		if (sw_streq(volume, target) || targets_are_nested(volume, target))
+			return true;
+	}
+	return false;
 }
 
 /* ---- places, which depend on those facts ---- */

@@ -16,6 +16,10 @@ bool review_ask_if_written(struct data_review *r, const char *name, uint64_t nod
 bool review_copy_is_written(struct data_review *r, const Pb__VolumeCopy *c);
 /** Returns the caller's answer to the question. If there is none yet, asks for one and returns NULL. */
 const Pb__AccessFacts *review_ask_access(struct data_review *r, const Pb__AccessFacts *question);
+/** Returns a file of a database in the task's own files. Asks the caller, and guesses that there is none. */
+const char *review_ask_loose_database(struct data_review *r, const Pb__Task *t);
+/** Whether a VOLUME of the service's image says that its program keeps its state at `target`. Guesses no. */
+bool review_is_store(struct data_review *r, const Pb__Service *s, const char *target);
 /** Returns the places of a slot as the store has them. They are valid until review_compare ends. */
 const struct places *review_places_before(struct data_review *r, const Pb__Service *s,
 					  uint32_t slot);
@@ -47,6 +51,17 @@ bool review_leaves_out(const struct data_review *r, const char *service);
 /** Whether the service, which may be NULL, has places and stays in the reviewed stack. */
 bool review_has_in_stack(const struct data_review *r, const Pb__Service *s);
 
+/** Whether the files or the sources have changed, and not only what a tag means or how often it was forced. */
+bool review_is_edit(const struct data_review *r, const struct service_change *c);
+
+/* ---- second_writers.c ---- */
+
+/** Whether a web service's update settings say that its tasks can share their files. */
+bool review_shares_its_data(const struct data_review *r, const Pb__Service *s);
+/** Returns the advice to mark the mount as shared, as a phrase. The caller frees it. */
+char *review_describe_shared_mark(const struct data_review *r, const Pb__Service *s,
+				  const char *target);
+
 /* ---- image_lines.c ---- */
 
 /** Returns the `image` line of a stored spec with its variables, or "". The store owns the result. */
@@ -74,6 +89,8 @@ void second_writers_find_for_one_off(struct data_review *r, const Pb__Service *t
 void global_losses_find(struct data_review *r);
 void empty_returns_find(struct data_review *r);
 void second_writers_find(struct data_review *r);
+void overlaps_find(struct data_review *r);
+void loose_data_find(struct data_review *r);
 void discarded_data_find(struct data_review *r);
 void newer_backups_find(struct data_review *r);
 /** For data that stays with a service: judges what the service's next image will make of it. */

@@ -7,7 +7,10 @@
 #include "manager/data/anonymous.h"
 #include "manager/data/left_behind.h"
 #include "proto/data/anonymous_volumes.h"
+#include "proto/deploy/risk.h"
+#include "proto/deploy/spec_changes.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
 
 enum { RISKS_MAX = 200 }; /* one more stands for all others */
 
@@ -42,6 +45,23 @@ bool review_has_in_stack(const struct data_review *r, const Pb__Service *s)
 	return stack != NULL && sw_streq(stack->name, r->stack);
 }
 
+static bool is_built(const struct data_review *r, const char *service)
+{
+	for (size_t i = 0; r->intent != NULL && i < r->intent->n_built; i++)
+		if (sw_streq(r->intent->built[i], service))
+			return true;
+	return false;
+}
+
+bool review_is_edit(const struct data_review *r, const struct service_change *c)
+{
+	const struct spec_changes changes = spec_changes_find(c->old->spec, c->new->spec);
+
+	if (changes.digest && is_built(r, c->new->spec->name))
+		return true;
+	return changes.settings || changes.files || changes.uses;
+}
+
 void review_warn(struct data_review *r, char *owned_text)
 {
 	if (r->warnings != NULL)
@@ -74,6 +94,14 @@ static void append_risk(struct data_review *r, const struct risk *risk)
 	msg_set_str(&item->data, risk->data);
 	msg_set_str(&item->text, risk->owned_text);
 	msg_set_str(&item->advice, risk->owned_advice ?: "");
+	if (r->is_of_one_service && r->terms != NULL && item->can_carry) {
+		sw_autofree char *command = left_behind_look_command(r->stack);
+		sw_autofree char *advice = sw_asprintf(
+			"nothing is deleted, and afterward \"%s\" shows the choices", command);
+
+		item->can_carry = false;
+		msg_set_str(&item->advice, advice);
+	}
 	msg_add(&r->report->risks, &r->report->n_risks, item);
 }
 
@@ -100,12 +128,27 @@ static bool is_accepted(const Pb__RiskTerms *terms, uint64_t key)
 
 bool review_holds(const struct data_review *r)
 {
-	if (r->terms == NULL || !r->terms->holds)
+	if (r->terms == NULL)
 		return false;
 	for (size_t i = 0; i < r->report->n_risks; i++)
 		if (!is_accepted(r->terms, r->report->risks[i]->key))
 			return true;
-	return review_wants_facts(r);
+	return r->terms->holds && review_wants_facts(r);
+}
+
+int review_refuse_certain(const struct data_review *r, struct sw_error *err)
+{
+	for (size_t i = 0; r->terms == NULL && i < r->report->n_risks; i++) {
+		const Pb__Risk *risk = r->report->risks[i];
+
+		if (risk_needs_no_facts(risk->kind) && !risk->is_guess)
+			return sw_fail(
+				err, SW_EPRECOND,
+				"nothing was changed: %.250s. To go on all the same, make this "
+				"change with swarmctl, and add --yes",
+				risk->text);
+	}
+	return 0;
 }
 
 static char *describe_as_warning(const struct data_review *r, const Pb__Risk *risk)
@@ -145,6 +188,8 @@ static bool gets_other_tasks(const Pb__Service *old, const Pb__Service *new)
 	const Pb__ServiceSpec *a = old->spec, *b = new->spec;
 
 	if (old->revision_id != new->revision_id || a->replicas != b->replicas)
+		return true;
+	if (spec_asks_to_start_first(a) != spec_asks_to_start_first(b))
 		return true;
 	return a->mode != b->mode || anonymous_policy_of(a->labels, a->n_labels) !=
 					     anonymous_policy_of(b->labels, b->n_labels);
@@ -200,11 +245,21 @@ void review_compare(struct data_review *r)
 	global_losses_find(r);
 	empty_returns_find(r);
 	second_writers_find(r);
+	overlaps_find(r);
 	discarded_data_find(r);
 	newer_backups_find(r);
 	left_behind_note_returns(r);
 	review_forget_places(r);
 	note_new_volumes(r);
+	free(take_ptr(&r->changes));
+	r->n_changes = 0;
+}
+
+void review_compare_containers(struct data_review *r)
+{
+	list_changes(r);
+	loose_data_find(r);
+	review_forget_places(r);
 	free(take_ptr(&r->changes));
 	r->n_changes = 0;
 }
@@ -238,28 +293,38 @@ static struct data_review make_plain_review(struct store_tx *tx, uint64_t stack_
 	const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, stack_id)
 					 ?: store_stack(store_tx_get_store(tx), stack_id);
 
-	return (struct data_review){.tx = tx,
-				    .stack = stack != NULL ? stack->name : "",
-				    .report = msg_new(&pb__risk_report__descriptor)};
+	return (struct data_review){.tx = tx, .stack = stack != NULL ? stack->name : ""};
 }
 
-void review_change(struct store_tx *tx, const Pb__Service *service, char ***warnings,
-		   size_t *n_warnings)
+int review_change(struct store_tx *tx, const Pb__RiskTerms *terms, bool is_scoped,
+		  Pb__IdReply *reply, struct sw_error *err)
 {
+	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, reply->id);
 	sw_auto(data_review) struct data_review r = make_plain_review(tx, service->stack_id);
 
-	r.warnings = warnings;
-	r.n_warnings = n_warnings;
+	r.terms = terms;
+	r.is_scoped = is_scoped;
+	r.is_of_one_service = true;
+	r.warnings = &reply->warnings;
+	r.n_warnings = &reply->n_warnings;
+	if (review_begin(&r, err) != 0)
+		return err->code;
 	review_compare(&r);
+	review_compare_containers(&r);
 	review_record_losses(&r);
-	review_add_warnings(&r, &service->id, 1);
-	(void)review_finish(&r);
+	review_add_warnings(&r, &reply->id, 1);
+	if (review_refuse_certain(&r, err) != 0)
+		return err->code;
+	r.report->is_held = review_holds(&r);
+	reply->risk_report = review_finish(&r);
+	return 0;
 }
 
 void review_quietly(struct store_tx *tx, uint64_t stack_id)
 {
 	sw_auto(data_review) struct data_review r = make_plain_review(tx, stack_id);
 
+	r.report = msg_new(&pb__risk_report__descriptor);
 	review_compare(&r);
 	review_record_losses(&r);
 }

@@ -22,10 +22,12 @@ struct data_review {
 	const char *stack;          /* "" for a change outside stacks */
 	const struct stack_index *declared; /* a deploy's services; NULL for any other change */
 	const struct sw_strmap *unselected; /* the names of those that it leaves out; may be NULL */
+	const Pb__DeployIntent *intent;     /* may be NULL */
 	bool is_scoped;                     /* the caller may not learn of other projects' data */
 	bool offers_carry_data;             /* repeating the command with that option would help */
 	bool is_rollback;
-	bool renews_volumes; /* the command asks for empty anonymous volumes */
+	bool is_of_one_service; /* such a change can carry no data */
+	bool renews_volumes;    /* the command asks for empty anonymous volumes */
 	char ***warnings;
 	size_t *n_warnings;
 
@@ -53,6 +55,8 @@ void review_inherit_mounts(struct data_review *r, Pb__ServiceSpec *spec, char **
 			   size_t *n_notes);
 /** Finds the losses and the other risks. Call this once the transaction has all new specs. */
 void review_compare(struct data_review *r);
+/** Finds the data that would go with a container. Call this once it is settled which ones only restart. */
+void review_compare_containers(struct data_review *r);
 /**
  * Adds the risks of a task of this service that is about to run once. No record changes, since the
  * service itself has not gone on. Call this after review_compare.
@@ -79,12 +83,17 @@ void review_record_image_lines(struct data_review *r, uint64_t stack_id);
 
 /** Whether the verdict may change once the caller has answered the report's wishes. */
 bool review_wants_facts(const struct data_review *r);
-/** Whether the terms forbid applying the transaction. */
+/** Whether the transaction must wait for a yes, or for facts that the terms have promised. */
 bool review_holds(const struct data_review *r);
+/** A caller without terms can't say yes, so this fails for a risk that needs no facts. */
+int review_refuse_certain(const struct data_review *r, struct sw_error *err) SW_MUST_CHECK;
 /** Returns the report, which the caller frees. Without terms, it warns of the risks and returns NULL. */
 Pb__RiskReport *review_finish(struct data_review *r);
-/** Takes all steps for a change that has no terms, such as that of a single service. */
-void review_change(struct store_tx *tx, const Pb__Service *service, char ***warnings,
-		   size_t *n_warnings);
+/**
+ * Takes all steps for a change to the service reply->id, and puts the outcome into `reply`. If its
+ * report says that the call is held, the caller must drop the transaction. `terms` may be NULL.
+ */
+int review_change(struct store_tx *tx, const Pb__RiskTerms *terms, bool is_scoped,
+		  Pb__IdReply *reply, struct sw_error *err) SW_MUST_CHECK;
 /** Only keeps the records up to date, for a removal or an automatic rollback. `stack_id` may be 0. */
 void review_quietly(struct store_tx *tx, uint64_t stack_id);

@@ -7,7 +7,6 @@
 #include "manager/data/internal.h"
 
 #include "base/mem.h"
-#include "base/path.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/store/constraint.h"
@@ -29,6 +28,14 @@ struct tally {
 	const Pb__Service *other; /* another service that writes afterward, or NULL */
 	bool has_writer_in_stack; /* before the transaction, in the reviewed stack */
 };
+
+bool review_shares_its_data(const struct data_review *r, const Pb__Service *s)
+{
+	bool is_web = spec_looks_like_web(s->spec) ||
+		      store_http_site(store_tx_get_store(r->tx), s->id) != NULL;
+
+	return is_web && spec_shares_its_data(s->spec);
+}
 
 /* A name with the slot's number in it gives each replica data of its own. */
 static uint32_t count_writers(const struct places *second, const Pb__Service *s, const char *name)
@@ -72,7 +79,7 @@ static void add_writer(struct data_review *r, struct tally *t, const struct serv
 	uint32_t n = count_writers(review_places_after(r, c->new, 2), c->new, p->name);
 	const uint32_t n_before = count_before(r, c->old, t);
 	/* Replicas that share a server's files already have been asked about. */
-	bool has_shared = t->target != NULL && (n_before > 1 || spec_shares_its_data(c->new->spec));
+	bool has_shared = t->target != NULL && n_before > 1;
 
 	if (has_shared || data_mark_at(c->new->spec, p->target) != DATA_UNMARKED)
 		n = MIN(n, n_before);
@@ -173,33 +180,20 @@ static void add_former_writers(const struct data_review *r, const Pb__VolumeCopy
 	}
 }
 
-/* An image that could not be examined is taken for no server's. */
-static bool keeps_files_at(struct data_review *r, const Pb__Service *s, const char *target)
-{
-	const Pb__ImageFacts *image = review_ask_image(r, s->spec->task->container->image);
-
-	for (size_t i = 0; image != NULL && i < image->n_volumes; i++) {
-		sw_autofree char *volume = sw_path_clean_absolute(image->volumes[i]);
-
-		if (sw_streq(volume, target) || targets_are_nested(volume, target))
-			return true;
-	}
-	return false;
-}
-
 static bool gets_second_writer(struct data_review *r, const struct tally *t)
 {
 	if (t->before == 0 || t->after <= t->before)
 		return false;
 	if (t->target != NULL)
-		return keeps_files_at(r, t->newcomer, t->target);
+		return review_is_store(r, t->newcomer, t->target);
 	/* Writers that share on purpose expect more of their kind, but not another project's. */
 	return t->before == 1 || !t->has_writer_in_stack;
 }
 
 /* ---- the risk ---- */
 
-static char *describe_mark(const struct data_review *r, const Pb__Service *s, const char *target)
+char *review_describe_shared_mark(const struct data_review *r, const Pb__Service *s,
+				  const char *target)
 {
 	if (*r->stack == 0)
 		return sw_asprintf("give %s the label \"" DATA_MARK_LABEL "%s=shared\"",
@@ -212,7 +206,7 @@ static char *describe_mark(const struct data_review *r, const Pb__Service *s, co
 static char *advise(const struct data_review *r, const struct tally *t, bool is_about_replicas)
 {
 	const char *name = t->newcomer->spec->name;
-	sw_autofree char *mark = describe_mark(r, t->newcomer, t->newcomer_target);
+	sw_autofree char *mark = review_describe_shared_mark(r, t->newcomer, t->newcomer_target);
 
 	if (is_about_replicas)
 		return sw_asprintf(
@@ -231,6 +225,13 @@ static char *advise(const struct data_review *r, const struct tally *t, bool is_
 			   name, mark);
 }
 
+/* Workers and web replicas often share uploads. So only a server, or what may be one, needs a yes. */
+static bool is_known_as_no_server(struct data_review *r, const Pb__Service *s, const char *target)
+{
+	return !review_is_store(r, s, target) &&
+	       review_peek_image(r, s->spec->task->container->image) != NULL;
+}
+
 static void add_risk(struct data_review *r, const Pb__VolumeCopy *c, const struct tally *t)
 {
 	const char *name = t->newcomer->spec->name, *noun = tie_noun(c->name);
@@ -238,7 +239,8 @@ static void add_risk(struct data_review *r, const Pb__VolumeCopy *c, const struc
 	bool is_about_replicas =
 		t->other == NULL || (t->target != NULL && service_count_writers(t->newcomer) > 1);
 	struct risk risk = {PB__RISK_KIND__RISK_SECOND_WRITER, name, c->name,
-			    .owned_advice = advise(r, t, is_about_replicas)};
+			    .owned_advice = advise(r, t, is_about_replicas),
+			    .is_guess = is_known_as_no_server(r, t->newcomer, t->newcomer_target)};
 	/* Compose's rules keep such replicas on one node. */
 	const char *elsewhere =
 		spec_follows_compose(t->newcomer->spec)
@@ -273,8 +275,13 @@ static void judge_tally(struct data_review *r, const struct ordered_map *changed
 {
 	struct copy_iter it = {0};
 
-	/* With these lines, the file has said that its tasks can share their data. */
-	if (of_changes->newcomer == NULL || spec_shares_its_data(of_changes->newcomer->spec))
+	const Pb__Service *newcomer = of_changes->newcomer;
+
+	if (newcomer == NULL || review_shares_its_data(r, newcomer))
+		return;
+	/* A worker's lines say the same, unless it is a server of its own. */
+	if (spec_shares_its_data(newcomer->spec) &&
+	    !review_is_store(r, newcomer, of_changes->newcomer_target))
 		return;
 	for (const Pb__VolumeCopy *c; (c = copies_next(r->tx, of_changes->name, &it)) != NULL;) {
 		struct tally t = *of_changes;
@@ -326,7 +333,7 @@ static void judge_one_off_place(struct data_review *r, const Pb__Service *deploy
 		return;
 	const char *name = deployed->spec->name;
 	sw_autofree char *shown = member_display_name(c->name),
-			 *mark = describe_mark(r, deployed, p->target);
+			 *mark = review_describe_shared_mark(r, deployed, p->target);
 	char *text = sw_asprintf(
 		"a one-off task of %s runs the service's own command, and writes to %s \"%s\" "
 		"beside it. Two writers damage a database",
@@ -336,8 +343,9 @@ static void judge_one_off_place(struct data_review *r, const Pb__Service *deploy
 		"these files, %s",
 		mark);
 
-	review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_SECOND_WRITER, name, c->name, 0, text,
-					 advice});
+	review_add_risk(
+		r, (struct risk){PB__RISK_KIND__RISK_SECOND_WRITER, name, c->name, 0, text, advice,
+				 .is_guess = is_known_as_no_server(r, deployed, p->target)});
 }
 
 /* Clients and migrations are what `run` is for, so only another copy of the service itself counts. */
@@ -347,8 +355,8 @@ void second_writers_find_for_one_off(struct data_review *r, const Pb__Service *t
 	const Pb__Service *deployed = (const Pb__Service *)store_find_by_name(
 		store, PB__KIND__KIND_SERVICE, task->spec->name);
 
-	if (service_is_job(task) || spec_shares_its_data(task->spec) ||
-	    !review_has_in_stack(r, deployed) || !has_live_task(store, deployed))
+	if (service_is_job(task) || !review_has_in_stack(r, deployed) ||
+	    review_shares_its_data(r, deployed) || !has_live_task(store, deployed))
 		return;
 	const struct places *places = review_places_after(r, task, 1);
 

@@ -136,11 +136,6 @@ static bool is_sent(const Pb__ServiceSpec *spec, const struct tie *tie)
 	return m != NULL && *m->tree != 0;
 }
 
-static bool is_web(const struct review *r, const Pb__Service *service)
-{
-	return spec_looks_like_web(service->spec) || store_http_site(r->store, service->id) != NULL;
-}
-
 /* Returns the mount that alone keeps a web service from the safe defaults, or NULL. */
 static const Pb__Mount *find_obstacle(const Pb__Service *s)
 {
@@ -191,7 +186,8 @@ static void check_start_first(struct review *r, const Pb__Service *service)
 	bool is_new = store_service(r->store, service->id) == NULL;
 	sw_auto(ties) struct ties ties = {0};
 
-	if (spec_shares_its_data(spec) && is_web(r, service))
+	/* With that flag, the risk has said it (overlaps.c). */
+	if (service->may_overlap || review_shares_its_data(r->risks, service))
 		return;
 	if (spec_asks_to_start_first(spec) ||
 	    (spec->rollback != NULL && spec->rollback->order == PB__UPDATE_ORDER__START_FIRST))

@@ -28,6 +28,27 @@ const char *risk_code(Pb__RiskKind kind)
 	return codes[is_known ? kind : PB__RISK_KIND__RISK_UNKNOWN];
 }
 
+bool risk_needs_no_facts(Pb__RiskKind kind)
+{
+	switch (kind) {
+	case PB__RISK_KIND__RISK_LOST_GUARD:
+	case PB__RISK_KIND__RISK_LOST_PROTECTION:
+	case PB__RISK_KIND__RISK_LOST_VARIABLE:
+	case PB__RISK_KIND__RISK_MISSING_FILE:
+	case PB__RISK_KIND__RISK_NEWER_BACKUP:
+		return true;
+	default:
+		return false;
+	}
+}
+
+bool risk_report_has_wishes(const Pb__RiskReport *report)
+{
+	return report->n_wanted_images + report->n_wanted_data + report->n_wanted_access +
+		       report->n_wanted_loose >
+	       0;
+}
+
 char *obstacle_describe(const Pb__Obstacle *o, const char *cause)
 {
 	if (*o->image == 0)

@@ -133,14 +133,26 @@ int vol_give_if_new(struct vol_store *s, const char *name, uint32_t uid, uint32_
 	return rc;
 }
 
-bool vol_is_as_filled(const struct vol_store *s, const char *name, uint64_t deadline_ms)
+static struct filling read_note(const struct vol_store *s, const char *name)
 {
-	sw_autofree char *dir = vol_path(s, name, ""), *data = vol_path(s, name, "_data");
+	sw_autofree char *dir = vol_path(s, name, "");
 	struct filling noted;
 
 	SW_WARN_IF_ON_LOOP_THREAD();
 	if (getxattr(dir, FILLING_ATTRIBUTE, &noted, sizeof noted) != (ssize_t)sizeof noted)
 		noted = (struct filling){0};
+	return noted;
+}
+
+bool vol_was_given_files(const struct vol_store *s, const char *name)
+{
+	return read_note(s, name).n_files > 0;
+}
+
+bool vol_is_as_filled(const struct vol_store *s, const char *name, uint64_t deadline_ms)
+{
+	sw_autofree char *data = vol_path(s, name, "_data");
+	const struct filling noted = read_note(s, name);
 	struct walk w = {.n_files_max = noted.n_files, .deadline_ms = deadline_ms};
 
 	if (!walk_path(&w, data))

@@ -14,6 +14,8 @@
 void vol_note_filling(const struct vol_store *s, const char *name, const char *source_dir);
 /** Whether there is such a note. Never true of a volume with options, which a new mount may empty. */
 bool vol_was_filled(const struct vol_store *s, const char *name);
+/** Whether the note lists any file. */
+bool vol_was_given_files(const struct vol_store *s, const char *name);
 /**
  * Whether the volume has no files, or just those that it was filled with. Directories, sockets and pipes
  * hold no data. The answer is no after any error, and after the monotonic `deadline_ms`.

@@ -36,13 +36,40 @@ static inline int tear_down_all(void **state)
 	return tear_down(state);
 }
 
+static inline void add_risk_keys(struct sw_buf *terms, const Pb__RiskReport *report)
+{
+	for (size_t i = 0; i < report->n_risks; i++)
+		sw_buf_addf(terms, "accepted: %s ", sw_id_format(report->risks[i]->key).text);
+}
+
+/* Unless its terms have `holds`, the caller is one that says yes to everything. */
+static inline int request_with_yes(build_tx_fn build, const ProtobufCMessageDescriptor *type,
+				   const char *text)
+{
+	const char *terms = strstr(text, "risk_terms {");
+	int rc = request(build, type, text, last);
+
+	if (rc != 0 || terms == NULL || strstr(terms, "holds:") != NULL ||
+	    !last->risk_report->is_held)
+		return rc;
+	sw_auto(sw_buf) struct sw_buf again = SW_BUF_INIT(1 << 20);
+
+	terms += strlen("risk_terms {");
+	sw_buf_addf(&again, "%.*s ", (int)(terms - text), text);
+	add_risk_keys(&again, last->risk_report);
+	sw_buf_add_str(&again, terms);
+	msg_free(&last->base);
+	last = new_stack_apply_reply();
+	return request(build, type, sw_buf_str(&again), last);
+}
+
 /* Returns the warnings and notes, and then a line for each risk and wish. */
 static inline const char *call_with_terms(build_tx_fn build, const ProtobufCMessageDescriptor *type,
 					  const char *text)
 {
 	msg_free((ProtobufCMessage *)last);
 	last = new_stack_apply_reply();
-	if (request(build, type, text, last) != 0)
+	if (request_with_yes(build, type, text) != 0)
 		return w->err.msg;
 	const Pb__RiskReport *report = last->risk_report;
 

@@ -21,7 +21,7 @@
 #define BUILT             "answer ImageBuild image { id: \"sha256:ab\" digest: \"sha256:2f\" }\n"
 #define DEPLOY            "stack deploy -d -c compose.yaml shop"
 #define BUILD_AND_DEPLOY  "stack deploy -d --build -c built.yaml shop"
-#define COUNTDOWN         "any key stops the countdown"
+#define PROMPT            "? ["
 
 static const char objects[] =
 	"object NODE id: 1node10000000 state: NODE_READY spec { role: MANAGER } "
@@ -70,13 +70,13 @@ static void begin(struct session *s, const char *line, const char *answers)
 
 static void stay_silent(struct session *s)
 {
-	expect(s, COUNTDOWN);
-	*skipped_s += QUESTION_COUNTDOWN_S;
+	expect(s, PROMPT);
+	*skipped_s += QUESTION_PATIENCE_S;
 }
 
 static void answer(struct session *s, const char *keys)
 {
-	expect(s, COUNTDOWN);
+	expect(s, PROMPT);
 	s->n_output = 0; /* so that a second question is awaited anew */
 	memset(s->output, 0, sizeof s->output);
 	type(s, keys);
@@ -102,47 +102,44 @@ static unsigned count_requests(const char *text)
 
 /* ---- silence ---- */
 
-static void the_last_line_says_that_silence_went_on(void **state)
+static void silence_changes_nothing(void **state)
 {
 	struct session s;
 
 	(void)state;
 	begin(&s, DEPLOY, CLUSTER("") HELD(RISK("1", "db is hidden")) APPLIED);
 	stay_silent(&s);
-	expect(&s,
-	       "Nobody answered, so this command went on in spite of the risks. To stop instead, "
-	       "a full operator can run: swarmctl update --unanswered stop\r\n<end>");
-	assert_int_equal(end(&s), 0);
-	assert_int_equal(count_requests("accepted: 0000000000001"), 1);
-}
-
-static void silence_stops_on_a_cluster_that_says_so(void **state)
-{
-	struct session s;
-
-	(void)state;
-	begin(&s, DEPLOY,
-	      CLUSTER("stops_unanswered: true") HELD(RISK("1", "db is hidden")) APPLIED);
-	expect(&s, "(stopping in");
-	stay_silent(&s);
-	expect(&s, "nothing was changed");
+	expect(&s, "nothing was changed. To go on all the same, add --yes");
 	assert_int_equal(end(&s), 7);
 	assert_int_equal(count_requests("StackApply"), 1);
 }
 
-static void only_a_question_reads_the_setting(void **state)
+static void ctrl_c_at_a_question_changes_nothing(void **state)
 {
 	struct session s;
 
 	(void)state;
-	begin(&s, DEPLOY, CLUSTER("") APPLIED);
-	assert_int_equal(end(&s), 0);
-	unsigned n_without_risk = count_requests("ClusterGet");
+	begin(&s, DEPLOY, CLUSTER("") HELD(RISK("1", "db is hidden")) APPLIED);
+	answer(&s, "\003");
+	int status = finish(&s);
 
+	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGINT);
 	assert_int_equal(count_requests("StackApply"), 1);
-	begin(&s, DEPLOY " --yes", CLUSTER("stops_unanswered: true") HELD(RISK("1", "a")) APPLIED);
-	assert_int_equal(end(&s), 0);
-	assert_int_equal(count_requests("ClusterGet"), n_without_risk);
+}
+
+static void a_restore_that_empties_another_volume_needs_a_yes(void **state)
+{
+	struct session s;
+
+	(void)state;
+	for (int says_yes = 0; says_yes <= 1; says_yes++) {
+		begin(&s, "volume restore -d db",
+		      CLUSTER("") "answer VolumeBackups member: db members: db members: files "
+				  "snapshots { id: aa members: db }\n");
+		answer(&s, says_yes ? "y\n" : "n\n");
+		assert_int_equal(end(&s), says_yes ? 0 : 7);
+		assert_int_equal(count_requests("VolumeRestore"), says_yes);
+	}
 }
 
 /* ---- builds ---- */
@@ -155,7 +152,7 @@ static void a_no_comes_before_the_builds(void **state)
 	begin(&s, "up -d -f built.yaml",
 	      CLUSTER("") BUILT PLANNED(RISK("1", "db is hidden")) APPLIED);
 	answer(&s, "n\n");
-	assert_int_equal(end(&s), 1);
+	assert_int_equal(end(&s), 7);
 	assert_int_equal(count_requests("ImageBuild"), 0);
 	assert_int_equal(count_requests("StackApply"), 1);
 	assert_int_equal(count_requests("dry_run: true"), 1);
@@ -224,22 +221,22 @@ static void kill_and_rm_without_a_service_ask(void **state)
 		begin_with_service(&s, lines[i]);
 		expect(&s, "this is about all of shop");
 		answer(&s, "n\n");
-		assert_int_equal(end(&s), 1);
+		assert_int_equal(end(&s), 7);
 		assert_int_equal(count_requests("ServiceAction") + count_requests("ServiceRemove"),
 				 0);
 	}
 }
 
-static void kill_goes_on_unanswered_or_if_it_is_explicit(void **state)
+static void kill_goes_on_with_a_yes_or_if_it_is_explicit(void **state)
 {
-	static const char *const lines[] = {"kill", "kill web", "compose kill"};
+	static const char *const lines[] = {"kill", "kill --yes", "kill web", "compose kill"};
 	struct session s;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(lines); i++) {
 		begin_with_service(&s, lines[i]);
 		if (i == 0)
-			stay_silent(&s);
+			answer(&s, "y\n");
 		expect(&s, "far enough");
 		assert_int_equal(end(&s), 1);
 	}
@@ -286,15 +283,15 @@ static int tear_down(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_last_line_says_that_silence_went_on),
-		cmocka_unit_test(silence_stops_on_a_cluster_that_says_so),
-		cmocka_unit_test(only_a_question_reads_the_setting),
+		cmocka_unit_test(silence_changes_nothing),
+		cmocka_unit_test(ctrl_c_at_a_question_changes_nothing),
+		cmocka_unit_test(a_restore_that_empties_another_volume_needs_a_yes),
 		cmocka_unit_test(a_no_comes_before_the_builds),
 		cmocka_unit_test(after_the_builds_only_a_new_risk_is_asked_about),
 		cmocka_unit_test(an_early_wish_to_carry_reaches_the_deploy),
 		cmocka_unit_test(with_yes_there_is_no_dry_run),
 		cmocka_unit_test(kill_and_rm_without_a_service_ask),
-		cmocka_unit_test(kill_goes_on_unanswered_or_if_it_is_explicit),
+		cmocka_unit_test(kill_goes_on_with_a_yes_or_if_it_is_explicit),
 	};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -181,7 +181,7 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 			".TP\n4\nNo manager or agent could be reached\n"
 			".TP\n5\nAn update failed and was paused\n"
 			".TP\n6\nAn update failed and was rolled back\n"
-			".TP\n7\nA deploy's risks were refused, or a question stopped unanswered\n"
+			".TP\n7\nNothing was changed, because the command needs a yes (--yes)\n"
 			".TP\n130\nThe command was interrupted\n"));
 }
 
@@ -196,7 +196,7 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 			"  4    No manager or agent could be reached\n"
 			"  5    An update failed and was paused\n"
 			"  6    An update failed and was rolled back\n"
-			"  7    A deploy's risks were refused, or a question stopped unanswered\n"
+			"  7    Nothing was changed, because the command needs a yes (--yes)\n"
 			"  130  The command was interrupted\n\n"
 			"Run 'swarmctl COMMAND --help' for more information on a "
 			"command.\n"));

@@ -600,10 +600,10 @@ static void do_check_stranded_data(char *args)
 {
 	struct store_tx *tx = begin_tx();
 	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
-	uint64_t id = parse_id(&args);
+	struct sw_error err;
 
-	review_change(tx, store_tx_get(tx, PB__KIND__KIND_SERVICE, id), &reply->warnings,
-		      &reply->n_warnings);
+	reply->id = parse_id(&args);
+	assert_int_equal(review_change(tx, NULL, false, reply, &err), 0);
 	const char *warning = reply->n_warnings > 0 ? reply->warnings[0] : NULL;
 
 	show(warning ?: "");

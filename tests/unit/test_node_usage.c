@@ -10,6 +10,7 @@
 #include "base/str.h"
 #include "proto/msg.h"
 #include "proto/task_access.pb-c.h"
+#include "runtime/container/files.h"
 #include "runtime/container/usage.h"
 #include "tests/lib/msg_text.h"
 
@@ -68,6 +69,29 @@ int statvfs(const char *path, struct statvfs *ret)
 }
 
 /* ---- the node ---- */
+
+struct rt_container *tasks_get_container_with_files(const struct tasks *tasks, uint64_t task_id,
+						    struct sw_error *err)
+{
+	(void)tasks;
+	(void)task_id;
+	sw_fail(err, SW_ENOTFOUND, "no such container");
+	return NULL;
+}
+
+struct rt_files *rt_files_new(const struct rt_container *c, const Pb__TaskSpec *spec)
+{
+	(void)c;
+	(void)spec;
+	fail();
+	return NULL;
+}
+
+void rt_files_free(struct rt_files *f)
+{
+	(void)f;
+	fail();
+}
 
 void tasks_for_each_container(const struct tasks *tasks,
 			      void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,

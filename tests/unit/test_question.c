@@ -12,10 +12,10 @@
 enum { LONG_S = 600 };
 enum { STATUS_OF_STOP = 10 }; /* a child exits with this plus the result of its question */
 
-static int ask(unsigned countdown_s)
+static int ask(unsigned patience_s)
 {
-	const struct question q = {ASK_REFUSED_RISK, "Go on?", .third_answer = "carry",
-				   .choices = "[y]es, [n]o, [c]arry", .countdown_s = countdown_s};
+	const struct question q = {"Go on?", .third_answer = "carry",
+				   .choices = "[y]es, [N]o, [c]arry:", .patience_s = patience_s};
 
 	return STATUS_OF_STOP + (int)question_ask(&(struct reporter){stdout, .err = stderr}, &q);
 }
@@ -44,8 +44,8 @@ static void an_answer_is_a_line(void **state)
 		const char *keys;
 		int answer;
 	} rows[] = {
-		{"y\n", 1},   {"YES\n", 1},     {" c\n", 2},     {"n\n", 0},       {"\004", 0},
-		{"\nc\n", 2}, {"yep\nno\n", 0}, {"y\177c\n", 2}, {"\033[Cy\n", 1}, {"no\025y\n", 1},
+		{"y\n", 1},   {"YES\n", 1},        {" c\n", 2},     {"n\n", 0},       {"\004", 0},
+		{"\ny\n", 0}, {"yarn build\n", 0}, {"y\177c\n", 2}, {"no\025y\n", 1},
 	};
 	struct session s;
 
@@ -53,58 +53,18 @@ static void an_answer_is_a_line(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		start(&s, ask_patiently, "");
 		expect(&s, "Go on?");
-		expect(&s, "any key stops the countdown");
 		type(&s, rows[i].keys);
 		assert_int_equal(finish_with_answer(&s), rows[i].answer);
 	}
 }
 
-static void what_was_typed_ahead_neither_answers_nor_stops_the_countdown(void **state)
+static void what_was_typed_ahead_is_no_answer(void **state)
 {
 	struct session s;
 
 	(void)state;
 	start(&s, ask_briefly, "y\n");
-	expect(&s, "No answer: stopping.");
-	assert_int_equal(finish_with_answer(&s), ANSWER_SILENCE);
-}
-
-static int ask_for_three_seconds(void)
-{
-	return ask(3);
-}
-
-static void a_key_stops_the_countdown(void **state)
-{
-	struct session s;
-
-	(void)state;
-	start(&s, ask_for_three_seconds, "");
-	expect(&s, "Go on?");
-	type(&s, " ");
-	expect(&s, "> ");
-	sleep(4);
-	type(&s, "c\n");
-	assert_int_equal(finish_with_answer(&s), 2);
-}
-
-static int ask_with_little_patience(void)
-{
-	const struct question q = {ASK_SHORT_NAME, "Go on?", .countdown_s = LONG_S,
-				   .patience_s = 1};
-
-	return STATUS_OF_STOP + (int)question_ask(&(struct reporter){stdout, .err = stderr}, &q);
-}
-
-static void whoever_stops_the_countdown_and_leaves_has_said_no(void **state)
-{
-	struct session s;
-
-	(void)state;
-	start(&s, ask_with_little_patience, "");
-	expect(&s, "Go on?");
-	type(&s, "y");
-	expect(&s, "No answer: stopping.");
+	expect(&s, "No answer.");
 	assert_int_equal(finish_with_answer(&s), ANSWER_NO);
 }
 
@@ -141,7 +101,7 @@ static int try_conditions(void)
 		return 2;
 	if (setenv("CI", "true", 1) != 0 || may_ask() || unsetenv("CI") != 0)
 		return 3;
-	if (!dialect_choose("docker-compose") || may_ask() || dialect_choose("swarmctl"))
+	if (!dialect_choose("docker-compose") || !may_ask() || dialect_choose("swarmctl"))
 		return 4;
 	if (dup2(nothing, STDIN_FILENO) < 0 || may_ask() || dup2(terminal, STDIN_FILENO) < 0)
 		return 5;
@@ -161,8 +121,7 @@ static void only_a_person_is_asked(void **state)
 
 static int ask_beside_data(void)
 {
-	const struct question q = {ASK_SHORT_NAME, "Go on?", .is_beside_data = true,
-				   .countdown_s = LONG_S};
+	const struct question q = {"Go on?", .is_beside_data = true};
 	const struct reporter out = {.err = stderr};
 	int terminal = dup(STDERR_FILENO), data[2], master, other_terminal;
 	char text[8];
@@ -207,7 +166,7 @@ static int run_job(bool starts_in_foreground)
 			tcsetpgrp(STDIN_FILENO, getpgrp());
 		signal(SIGTTOU, SIG_DFL);
 		signal(SIGTSTP, SIG_DFL);
-		_exit(may_ask() == starts_in_foreground ? ask_patiently() : 1);
+		_exit(may_ask() == starts_in_foreground ? ask(3) : 1);
 	}
 	waitpid(job, &status, WUNTRACED);
 	if (starts_in_foreground && WIFSTOPPED(status)) {
@@ -236,14 +195,14 @@ static void the_background_is_neither_asked_nor_stopped(void **state)
 
 	(void)state;
 	start(&s, run_in_background, "");
-	assert_int_equal(finish_with_answer(&s), ANSWER_UNASKED);
+	assert_int_equal(finish_with_answer(&s), ANSWER_NO);
 	start(&s, run_in_foreground, "");
 	expect(&s, "Go on?");
 	type(&s, "\032");
 	assert_int_equal(finish_with_answer(&s), ANSWER_NO);
 }
 
-/* ---- the table ---- */
+/* ---- the rule ---- */
 
 enum input {
 	NO_INPUT,
@@ -256,29 +215,7 @@ enum input {
 	N_INPUTS,
 };
 
-/* A letter for each input: the command goes on (y), or it does not (n). Scripts depend on these. */
-static const struct {
-	const char *code, *outcomes;
-} released[N_QUESTIONS] = {
-	{"risk", "yyyyyyy"},
-	{"refused-risk", "nnnnnnn"},
-	{"replace-files", "yyyyyyy"},
-	{"doubtful-backup", "yyyyyyy"},
-	{"incomplete-backup", "nnnnnny"},
-	{"short-name", "nnnnnnn"},
-	{"namesake", "yyyyyyy"},
-	{"whole-project", "yyyyyyy"},
-	{"remove-containers", "nnynnny"},
-	{"adopt-copy", "nnynnny"},
-	{"promote-standby", "nnynnny"},
-	{"undo", "nnnnnny"},
-	{"retire-node", "nnynnny"},
-	{"leave-cluster", "yyyynny"},
-	{"recover-cluster", "nnynnny"},
-	{"upgrade-cluster", "nnnnnny"},
-};
-
-static enum question_id chosen_row;
+static bool reads_pipe;
 static enum input chosen_input;
 
 /* The pipe's other end stays open, as a script's does. */
@@ -308,39 +245,45 @@ static bool connect_input(enum input input)
 	}
 }
 
-static int ask_chosen_row(void)
+static int confirm_with_chosen_input(void)
 {
-	const struct question q = {chosen_row, "Go on?", .countdown_s = 1};
+	const struct question q = {"Go on?", reads_pipe, .patience_s = 1};
+	int status = 0;
+	const struct reporter out = {stdout, .err = stderr, .exit_status = &status};
+	struct sw_error err;
 
 	if (!connect_input(chosen_input))
 		return 1;
-	return STATUS_OF_STOP + (int)question_ask(&(struct reporter){stdout, .err = stderr}, &q);
+	if (question_confirm(&out, &q, "nothing was changed", &err) == 0)
+		return status;
+	return strstr(err.msg, "add --yes") != NULL ? status : 2;
 }
 
-static void each_row_has_its_released_outcomes(void **state)
+static void without_a_yes_the_status_is_7(void **state)
 {
-	static struct session sessions[N_QUESTIONS];
+	/* A digit for each input. Only Docker's kind of question reads a pipe, or is asked in CI. */
+	static const char *const statuses[] = {"7777777", "7707770"};
+	struct session sessions[2][N_INPUTS];
 
 	(void)state;
-	for (chosen_input = 0; chosen_input < N_INPUTS; chosen_input++) {
-		for (chosen_row = 0; chosen_row < N_QUESTIONS; chosen_row++)
-			start(&sessions[chosen_row], ask_chosen_row,
+	for (size_t i = 0; i < 2; i++)
+		for (chosen_input = 0; chosen_input < N_INPUTS; chosen_input++) {
+			reads_pipe = i == 1;
+			start(&sessions[i][chosen_input], confirm_with_chosen_input,
 			      chosen_input == TYPED_YES_IN_CI ? "y\n" : "");
-		for (size_t i = 0; i < N_QUESTIONS; i++) {
-			int answer = finish_with_answer(&sessions[i]);
-
-			assert_in_range(answer, ANSWER_NO, ANSWER_SILENCE);
-			assert_string_equal(question_rows[i].code, released[i].code);
-			if ((answer == ANSWER_YES) != (released[i].outcomes[chosen_input] == 'y'))
-				fail_msg("%s gives %d for input %d", released[i].code, answer,
-					 chosen_input);
 		}
-	}
+	for (size_t i = 0; i < 2; i++)
+		for (size_t k = 0; k < N_INPUTS; k++) {
+			int status = finish(&sessions[i][k]);
+
+			assert_true(WIFEXITED(status));
+			assert_int_equal(WEXITSTATUS(status), statuses[i][k] - '0');
+		}
 }
 
 static int ask_twice(void)
 {
-	const struct question q = {ASK_ADOPT_COPY, "Go on?", .countdown_s = 1};
+	const struct question q = {"Go on?", .reads_pipe = true, .patience_s = 1};
 	const struct reporter out = {stdout, .err = stderr};
 
 	if (!pipe_in("no\nyes, certainly and by all means\n") ||
@@ -358,42 +301,17 @@ static void each_line_of_a_pipe_answers_one_question(void **state)
 	assert_int_equal(finish_with_answer(&s), ANSWER_YES);
 }
 
-static void the_manual_has_each_row(void **state)
-{
-	static const char *const audiences[] = {"a person", "a terminal", "a terminal",
-						"any input"};
-	static const char *const outcomes[] = {[REFUSES] = "stops", [GOES_ON] = "goes on"};
-	sw_autofree char *page = NULL;
-	struct sw_error err;
-
-	(void)state;
-	assert_int_equal(sw_read_file(SW_TEST_DATA "/../../docs/operate/risks.md", 1 << 20, &page,
-				      NULL, &err),
-			 0);
-	for (const struct question_row *r = question_rows; r < question_rows + N_QUESTIONS; r++) {
-		sw_autofree char *cells =
-			sw_asprintf("| `%s` | %s | %s | %s |", r->code, audiences[r->audience],
-				    outcomes[r->unasked], outcomes[r->unanswered]);
-
-		if (strstr(page, cells) == NULL)
-			fail_msg("the table of questions lacks: %s", cells);
-	}
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_answer_is_a_line),
-		cmocka_unit_test(what_was_typed_ahead_neither_answers_nor_stops_the_countdown),
-		cmocka_unit_test(a_key_stops_the_countdown),
-		cmocka_unit_test(whoever_stops_the_countdown_and_leaves_has_said_no),
+		cmocka_unit_test(what_was_typed_ahead_is_no_answer),
 		cmocka_unit_test(a_signal_ends_the_program_with_the_terminal_restored),
 		cmocka_unit_test(only_a_person_is_asked),
 		cmocka_unit_test(piped_data_is_not_taken_for_the_answer),
 		cmocka_unit_test(the_background_is_neither_asked_nor_stopped),
-		cmocka_unit_test(each_row_has_its_released_outcomes),
+		cmocka_unit_test(without_a_yes_the_status_is_7),
 		cmocka_unit_test(each_line_of_a_pipe_answers_one_question),
-		cmocka_unit_test(the_manual_has_each_row),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

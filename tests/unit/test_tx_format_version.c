@@ -14,7 +14,7 @@
 static void a_new_field_needs_the_new_format_version(void **state)
 {
 	(void)state;
-	for (uint32_t minor_version = 1; minor_version <= 7; minor_version++) {
+	for (uint32_t minor_version = 1; minor_version <= 8; minor_version++) {
 		struct store *s = store_new();
 		struct store_tx *tx = store_tx_new(s, 1);
 		Pb__Cluster *c = msg_text_read(&pb__cluster__descriptor, "id: 1");
@@ -31,10 +31,10 @@ static void a_new_field_needs_the_new_format_version(void **state)
 		assert_int_equal(store_tx_check_format_version(tx, &err), 0);
 		c->placement = 1;
 		assert_int_equal(store_tx_check_format_version(tx, &err),
-				 minor_version < 7 ? SW_EPRECOND : 0);
-		if (minor_version < 7)
+				 minor_version < 8 ? SW_EPRECOND : 0);
+		if (minor_version < 8)
 			assert_non_null(
-				strstr(err.msg, "Cluster.placement needs format version 0.7"));
+				strstr(err.msg, "Cluster.placement needs format version 0.8"));
 		store_tx_free(tx);
 		store_free(s);
 	}

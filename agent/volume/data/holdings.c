@@ -144,6 +144,7 @@ static Pb__HeldData look(const struct copies *c, const char *name)
 		return item;
 	item.lineage = f.stamp_lineage;
 	item.epoch = f.stamp_epoch;
+	item.was_filled = *name != '/' && vol_was_given_files(c->volumes, name);
 	item.is_empty =
 		!f.has_files || (*name == '/' && f.stamp_lineage == 0 &&
 				 member_kept_suffix(name) == NULL && !is_marked_written(mark));

@@ -65,7 +65,7 @@ async function backUpFirst(stack, target, signal) {
 async function applyStack(method, request, { stack_digest: digest, risk_report: report }, signal) {
 	const accepted = report?.risks.map(risk => risk.key) ?? [];
 	// The server has already tried to answer the plan's wishes, so the managers' guess must do.
-	const holds = !report || report.wanted_images.length + report.wanted_data.length === 0;
+	const holds = !report || report.wanted_images.length + report.wanted_data.length + report.wanted_loose.length === 0;
 	const send = terms => call(method,
 		{ ...request, expected_digest: digest, risk_terms: { ...request.risk_terms, holds, accepted, ...terms } }, signal);
 	let reply = await send();
@@ -117,7 +117,30 @@ export const rollBackStack = (name, generation) => proposeChange({
 	},
 });
 
-export const rollBackService = (id, name) => proposeChange({
+/**
+ * The managers tell the risks of a change to one service only by holding it. The dialog then plans again, now with those
+ * risks, and the next confirmation accepts them.
+ */
+function makeServiceUpdater() {
+	let held = { key: null, risks: [] };
+
+	return request => {
+		const key = JSON.stringify(request), risks = key === held.key ? held.risks : [];
+
+		async function apply(signal) {
+			const { risk_report: report } = await call('ServiceUpdate',
+				{ ...request, risk_terms: { accepted: risks.map(risk => risk.key) } }, signal);
+
+			if (!report?.is_held)
+				return;
+			held = { key, risks: report.risks };
+			throw new Error('Nothing was changed, because this change has a risk. Confirm again to accept it.');
+		}
+		return { risks: risks.map(renderRisk), apply };
+	};
+}
+
+export const rollBackService = (id, name, prepareUpdate = makeServiceUpdater()) => proposeChange({
 	title: `Roll ${name} back`,
 	verb: 'Roll back',
 	command: () => `swarmctl service rollback ${shellQuote(name)}`,
@@ -127,20 +150,22 @@ export const rollBackService = (id, name) => proposeChange({
 		if (!prev_spec)
 			return { body: html('p', 'This service has no earlier version.') };
 		const { changes } = await call('DiffSpecs', { from: spec, to: prev_spec }, signal);
+		const { risks, apply } = prepareUpdate({ id, version, rollback: true });
 
 		return {
 			body: [
 				html('p.muted', 'Tasks that differ from the earlier version will be replaced, ' +
 					`${describeParallelism(prev_spec.rollback?.parallelism ?? 1)}.`),
+				risks,
 				renderPlanItem(name, changes.map(line => renderChange(line))),
 			],
-			apply: dialogSignal => call('ServiceUpdate', { id, version, rollback: true }, dialogSignal),
+			apply,
 		};
 	},
 });
 
 export function scaleService(id, name) {
-	const input = html('input', { type: 'number', min: 0, required: true });
+	const input = html('input', { type: 'number', min: 0, required: true }), prepareUpdate = makeServiceUpdater();
 
 	proposeChange({
 		title: `Scale ${name}`,
@@ -155,13 +180,13 @@ export function scaleService(id, name) {
 
 			if (!input.validity.valid || delta === 0)
 				return { body: html('p.muted', `Currently ${formatCount(spec.replicas, 'replica')}.`) };
+			const { risks, apply } = prepareUpdate({ id, version, spec: { ...spec, replicas } });
+
 			return {
-				body: renderPlanItem(name, renderChange(`replicas: ${spec.replicas} -> ${replicas}`),
+				body: [risks, renderPlanItem(name, renderChange(`replicas: ${spec.replicas} -> ${replicas}`),
 					delta > 0 ? formatCount(delta, 'new task')
-						: `${formatCount(-delta, 'task')} stopped`),
-				apply: dialogSignal =>
-					call('ServiceUpdate', { id, version,
-						spec: { ...spec, replicas } }, dialogSignal),
+						: `${formatCount(-delta, 'task')} stopped`)],
+				apply,
 			};
 		},
 	});

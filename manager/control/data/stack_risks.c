@@ -91,6 +91,7 @@ int stack_risks_begin(struct deployment *d, struct sw_error *err)
 		.stack = d->spec->name,
 		.declared = &d->index,
 		.unselected = &d->unselected,
+		.intent = r->intent,
 		.is_scoped = is_scoped,
 		.offers_carry_data = !d->is_rollback,
 		.is_rollback = d->is_rollback,
@@ -152,6 +153,7 @@ static void add_ended_routes(struct deployment *d)
 
 int stack_risks_finish(struct deployment *d, struct sw_error *err)
 {
+	review_compare_containers(&d->review);
 	add_ended_routes(d);
 	review_compare_files(&d->review, d->old, d->endings);
 	if (d->is_rollback)
@@ -161,6 +163,11 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 				    /* is_partial */ d->request->n_unselected > 0);
 	review_record_partial(&d->review, d->stack_id);
 	review_record_image_lines(&d->review, d->stack_id);
+	/* An undo and a restore have had their yes, and have stopped the services by now. */
+	bool has_consent = d->is_rollback || d->is_release;
+
+	if (!has_consent && !d->request->dry_run && review_refuse_certain(&d->review, err) != 0)
+		return err->code;
 	obstacles_find(d);
 	bool is_obstructed = d->terms.holds && d->review.report->n_obstacles > 0;
 	bool is_held = !d->request->dry_run && (is_obstructed || review_holds(&d->review));
@@ -184,11 +191,26 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 	return 0;
 }
 
+int service_risks_settle(struct control *c, struct store_tx *tx, const Pb__RiskTerms *terms,
+			 Pb__IdReply *reply, struct sw_error *err)
+{
+	if (review_change(tx, terms, c->writer != NULL && c->writer->is_scoped, reply, err) != 0)
+		return err->code;
+	if (!stack_risks_have_held(&reply->base))
+		return 0;
+	if (ctl_check_tx(c, tx, err) != 0)
+		return err->code;
+	store_tx_clear(tx);
+	return 0;
+}
+
 bool stack_risks_have_held(const ProtobufCMessage *reply)
 {
-	if (reply->descriptor != &pb__stack_apply_reply__descriptor)
-		return false;
-	const Pb__RiskReport *report = ((const Pb__StackApplyReply *)reply)->risk_report;
+	const Pb__RiskReport *report = NULL;
 
+	if (reply->descriptor == &pb__stack_apply_reply__descriptor)
+		report = ((const Pb__StackApplyReply *)reply)->risk_report;
+	else if (reply->descriptor == &pb__id_reply__descriptor)
+		report = ((const Pb__IdReply *)reply)->risk_report;
 	return report != NULL && report->is_held;
 }

@@ -9,5 +9,8 @@ int stack_risks_begin(struct deployment *d, struct sw_error *err) SW_MUST_CHECK;
 int stack_risks_compare(struct deployment *d, struct sw_error *err) SW_MUST_CHECK;
 /** Puts the risks into the reply. If the terms hold the deploy, this empties its transaction. */
 int stack_risks_finish(struct deployment *d, struct sw_error *err) SW_MUST_CHECK;
-/** Whether `reply` is that of a deploy or rollback which its terms have held. */
+/** Does all that for the change to the service reply->id. Call it last. `terms` may be NULL. */
+int service_risks_settle(struct control *c, struct store_tx *tx, const Pb__RiskTerms *terms,
+			 Pb__IdReply *reply, struct sw_error *err) SW_MUST_CHECK;
+/** Whether `reply` is that of a change which was held for its risks. */
 bool stack_risks_have_held(const ProtobufCMessage *reply);

@@ -2,10 +2,10 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/deploy/spec_changes.h"
 #include "manager/control/image/image_owners.h"
 #include "manager/leader/deploy_order.h"
 #include "proto/deploy/plan.h"
+#include "proto/deploy/spec_changes.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 

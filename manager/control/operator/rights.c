@@ -62,7 +62,7 @@ static bool only_lists_volumes(const Pb__VolumesRequest *request)
 	for (size_t i = 0; i < request->n_access; i++)
 		if (tie_is_host_path(request->access[i]->name) || *request->access[i]->subpath != 0)
 			return false;
-	rest.n_measure = rest.n_access = 0;
+	rest.n_measure = rest.n_access = rest.n_loose = 0;
 	rest.measures_disk = false;
 	rest.node_id = 0;
 	return protobuf_c_message_get_packed_size(&rest.base) == 0;

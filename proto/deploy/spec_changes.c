@@ -2,7 +2,7 @@
  * Each step looks for one kind of difference, and takes it out of `rest`, a copy of the old spec.
  * What still differs in the end is a setting.
  */
-#include "manager/control/deploy/spec_changes.h"
+#include "proto/deploy/spec_changes.h"
 
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,0 +1,77 @@
+/* The container may be running, so every path is opened relative to its directory, and no link is followed. */
+#include "runtime/container/loose_database.h"
+
+#include "base/blocking.h"
+#include "base/clock.h"
+#include "base/dir.h"
+#include "base/mem.h"
+#include "base/str.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { DEPTH_MAX = 12, NAMES_MAX = 100000 };
+
+/* Nobody misses what is in these, although package managers and libraries keep databases there. */
+static bool is_scratch(const char *path, const char *name)
+{
+	static char *const paths[] = {"/dev",     "/etc",     "/proc",        "/run",
+				      "/sys",     "/tmp",     "/var/lib/dnf", "/var/lib/rpm",
+				      "/var/run", "/var/tmp", "/var/log",     NULL};
+	static char *const names[] = {".pki", "node_modules", "site-packages", "tmp", NULL};
+
+	return sw_strv_has(paths, path) || sw_strv_has(names, name) ||
+	       strcasestr(name, "cache") != NULL;
+}
+
+static bool has_name_of_database(const char *name)
+{
+	static char *const names[] = {"PG_VERSION", "WiredTiger", "appendonly.aof",
+				      "dump.rdb",   "ibdata1",    "appendonly.aof.manifest",
+				      NULL};
+	static const char *const suffixes[] = {".db", ".duckdb", ".sqlite", ".sqlite3"};
+
+	for (size_t i = 0; i < SW_COUNT(suffixes); i++)
+		if (sw_ends_with(name, suffixes[i]))
+			return true;
+	return sw_strv_has(names, name);
+}
+
+static char *search(int dir_fd, const char *path, unsigned depth, uint64_t deadline_ms)
+{
+	sw_autostrv char **names = NULL;
+	char *found = NULL;
+
+	if (depth > DEPTH_MAX || sw_list_dir(dir_fd, ".", NAMES_MAX, &names) != 0)
+		return NULL;
+	for (char **name = names; found == NULL && *name != NULL && sw_mono_ms() < deadline_ms;
+	     name++) {
+		sw_autofree char *child = sw_asprintf("%s/%s", path, *name);
+		struct stat st;
+
+		if (is_scratch(child, *name) ||
+		    fstatat(dir_fd, *name, &st, AT_SYMLINK_NOFOLLOW) != 0)
+			continue;
+		if (S_ISREG(st.st_mode) && st.st_size > 0 && has_name_of_database(*name))
+			return take_ptr(&child);
+		if (!S_ISDIR(st.st_mode))
+			continue;
+		sw_autoclose int fd =
+			openat(dir_fd, *name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+		if (fd >= 0)
+			found = search(fd, child, depth + 1, deadline_ms);
+	}
+	return found;
+}
+
+char *rt_files_find_database(const struct rt_files *f, uint64_t deadline_ms)
+{
+	sw_autofree char *upper = sw_asprintf("%s/upper", f->dir);
+
+	SW_WARN_IF_ON_LOOP_THREAD();
+	sw_autoclose int fd = open(upper, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	return fd >= 0 ? search(fd, "", 0, deadline_ms) : NULL;
+}

@@ -1,0 +1,218 @@
+// links: control
+// with: lib/msg_text.c
+/* Tests that the leader changes nothing without a yes, whichever call asks, and which changes need one. */
+#include "tests/unit/risk_fixture.h"
+
+#define SERVER    IMAGE("app", "volumes: \"/data\"")
+#define NO_SERVER IMAGE("app", "")
+#define STARTS_FIRST(settings, container)                                                  \
+	"services { name: shop_db update { monitor_ms: 1 order: START_FIRST " settings     \
+	" } " COMPOSE " task { " ON_N1 " container { image: app " VOLUME_AT("va", "/data") \
+		container "} } } "
+#define FORCED                                                                          \
+	"services { name: shop_db update { monitor_ms: 1 order: START_FIRST } " COMPOSE \
+	" task { " ON_N1                                                                \
+	" force_update: 1 container { image: app " VOLUME_AT("va", "/data") "} } } "
+#define EDITED SERVICE("shop_db", VOLUME_AT("va", "/data") "env: \"A=1\"")
+
+static const Pb__Risk *only_risk(void)
+{
+	assert_int_equal(last->risk_report->n_risks, 1);
+	return last->risk_report->risks[0];
+}
+
+static void a_caller_that_asks_for_no_facts_needs_a_yes_too(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	assert_has(apply("holds: false", DB("vb")), "hidden-data");
+	assert_true(last->risk_report->is_held);
+	assert_string_equal(db()->mounts[0]->source, "va");
+}
+
+/* ---- a single service ---- */
+
+static Pb__IdReply *scale_to_two(const char *options, const char *terms)
+{
+	sw_autofree char *text = sw_asprintf(
+		"ref: shop_db replicas: 2 %s risk_terms { holds: true %s }", options, terms);
+	Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+
+	assert_int_equal(request(ctl_tx_for_service_scale, &pb__service_scale_request__descriptor,
+				 text, reply),
+			 0);
+	return reply;
+}
+
+static void scaling_a_database_needs_a_yes(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf terms = SW_BUF_INIT(1000);
+
+	(void)state;
+	up(DB("va"));
+	sw_buf_add_str(&terms, SERVER WRITTEN("va"));
+	sw_automsg Pb__IdReply *held = scale_to_two("", sw_buf_str(&terms));
+
+	assert_true(held->risk_report->is_held);
+	assert_int_equal(held->risk_report->risks[0]->kind, PB__RISK_KIND__RISK_SECOND_WRITER);
+	assert_false(held->risk_report->risks[0]->is_guess);
+	add_risk_keys(&terms, held->risk_report);
+	sw_automsg Pb__IdReply *tried = scale_to_two("dry_run: true", sw_buf_str(&terms));
+
+	assert_false(tried->risk_report->is_held);
+	assert_int_equal(find_service(w, "shop_db")->spec->replicas, 1);
+	sw_automsg Pb__IdReply *done = scale_to_two("", sw_buf_str(&terms));
+
+	assert_false(done->risk_report->is_held);
+	assert_int_equal(find_service(w, "shop_db")->spec->replicas, 2);
+}
+
+static void replicas_that_share_uploads_draw_only_a_warning(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	sw_automsg Pb__IdReply *known = scale_to_two("", NO_SERVER WRITTEN("va"));
+	sw_automsg Pb__IdReply *unknown = scale_to_two("", "images { image: app } " WRITTEN("va"));
+
+	assert_true(known->risk_report->risks[0]->is_guess);
+	assert_false(unknown->risk_report->risks[0]->is_guess);
+}
+
+static Pb__IdReply *mount_other_volume(const char *terms)
+{
+	sw_autofree char *text =
+		sw_asprintf("id: %s %s spec { name: shop_db replicas: 1 task { " ON_N1
+			    " container { image: app " VOLUME_AT("vb", "/data") "} } }",
+			    sw_id_format(find_service(w, "shop_db")->id).text, terms);
+	Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+
+	assert_int_equal(request(ctl_tx_for_service_update, &pb__service_update_request__descriptor,
+				 text, reply),
+			 0);
+	return reply;
+}
+
+static void an_update_of_one_service_is_held_and_offers_no_carry(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	sw_automsg Pb__IdReply *reply = mount_other_volume("risk_terms { }");
+
+	assert_true(reply->risk_report->is_held);
+	assert_false(reply->risk_report->risks[0]->can_carry);
+	assert_has(reply->risk_report->risks[0]->advice, "swarmctl stack data shop");
+	assert_string_equal(db()->mounts[0]->source, "va");
+	assert_false(is_hidden("va"));
+}
+
+static void the_socket_is_only_warned_of_a_risk_that_needs_facts(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	sw_automsg Pb__IdReply *reply = mount_other_volume("");
+
+	assert_has(reply->warnings[0], "starts empty");
+	assert_string_equal(db()->mounts[0]->source, "vb");
+}
+
+/* ---- start-first ---- */
+
+static void starting_a_database_first_needs_one_yes(void **state)
+{
+	(void)state;
+	up(STARTS_FIRST("", ""));
+	assert_has(apply("holds: true " SERVER WRITTEN("va"), STARTS_FIRST("", "env: \"A=1\"")),
+		   "second-writer: service shop_db has \"order: start-first\"");
+	assert_true(last->risk_report->is_held);
+	assert_false(only_risk()->is_guess);
+	assert_false(find_service(w, "shop_db")->may_overlap);
+	apply(SERVER WRITTEN("va"), STARTS_FIRST("", "env: \"A=1\""));
+	assert_no_risk(
+		apply("holds: true " SERVER WRITTEN("va"), STARTS_FIRST("", "env: \"A=2\"")));
+	assert_false(last->risk_report->is_held);
+
+	/* The yes has ended with the setting. */
+	apply(SERVER WRITTEN("va"), PG("app", VOLUME_AT("va", "/data")));
+	assert_has(plan(SERVER WRITTEN("va"), STARTS_FIRST("", "")), "second-writer");
+}
+
+static void a_rollback_setting_does_not_excuse_a_database(void **state)
+{
+	(void)state;
+	up(PG("app", VOLUME_AT("va", "/data")));
+	assert_has(plan(SERVER WRITTEN("va"), STARTS_FIRST("failure_action: FAILURE_ROLLBACK", "")),
+		   "second-writer");
+}
+
+static void starting_first_is_no_risk_without_a_server_a_write_or_an_edit(void **state)
+{
+	(void)state;
+	up(STARTS_FIRST("", ""));
+	assert_no_risk(plan(NO_SERVER WRITTEN("va"), STARTS_FIRST("", "env: \"A=1\"")));
+	assert_no_risk(plan(SERVER UNWRITTEN("va"), STARTS_FIRST("", "env: \"A=1\"")));
+	assert_no_risk(plan(SERVER WRITTEN("va"), FORCED));
+}
+
+/* ---- a database in the container ---- */
+
+static const char *plan_with_answer(const char *path, const char *facts, const char *services)
+{
+	plan("answers_loose: true", services);
+	assert_int_equal(last->risk_report->n_wanted_loose, 1);
+	sw_autofree char *terms = sw_asprintf(
+		"answers_loose: true loose { task_id: %s path: \"%s\" } %s",
+		sw_id_format(last->risk_report->wanted_loose[0]->task_id).text, path, facts);
+
+	return plan(terms, services);
+}
+
+static void a_database_beside_an_idle_mount_needs_a_yes(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	assert_has(plan_with_answer("/app/data/notes.db", UNWRITTEN("va"), EDITED),
+		   "hidden-data: service shop_db loses its database /app/data/notes.db");
+	assert_false(only_risk()->is_guess);
+	assert_has(only_risk()->advice, "swarmctl cp shop_db.1:/app/data saved");
+	assert_no_risk(plan_with_answer("/app/data/notes.db", WRITTEN("va"), EDITED));
+	assert_no_risk(plan_with_answer("", UNWRITTEN("va"), EDITED));
+}
+
+static void with_unchanged_files_it_is_only_a_warning(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	plan_with_answer("/notes.db", UNWRITTEN("va"),
+			 SERVICE_WITH("shop_db", "replicas: 1", ON_N1 " force_update: 1",
+				      VOLUME_AT("va", "/data")));
+	assert_true(only_risk()->is_guess);
+}
+
+static void no_node_is_asked_about_a_container_that_stays(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	plan("answers_loose: true",
+	     SERVICE_WITH("shop_db", "replicas: 2", ON_N1, VOLUME_AT("va", "/data")));
+	assert_int_equal(last->risk_report->n_wanted_loose, 0);
+}
+
+int main(void)
+{
+#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_current, tear_down_all)
+	const struct CMUnitTest tests[] = {
+		CASE(a_caller_that_asks_for_no_facts_needs_a_yes_too),
+		CASE(scaling_a_database_needs_a_yes),
+		CASE(replicas_that_share_uploads_draw_only_a_warning),
+		CASE(an_update_of_one_service_is_held_and_offers_no_carry),
+		CASE(the_socket_is_only_warned_of_a_risk_that_needs_facts),
+		CASE(starting_a_database_first_needs_one_yes),
+		CASE(a_rollback_setting_does_not_excuse_a_database),
+		CASE(starting_first_is_no_risk_without_a_server_a_write_or_an_edit),
+		CASE(a_database_beside_an_idle_mount_needs_a_yes),
+		CASE(with_unchanged_files_it_is_only_a_warning),
+		CASE(no_node_is_asked_about_a_container_that_stays),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
