@@ -413,7 +413,7 @@ static const struct schema_key top_keys[] = {
 	{"x-swarm-standby", TYPE_OBJECT, SUBSECTION(project_standby),
 	 NOTE("extension: keeps a copy of all of the project's data on another node")},
 	{"x-swarm-risks", TYPE_TEXT, NORMALIZE(normalize_risks), NULLABLE,
-	 NOTE("extension: \"refuse\" states the default: a risk stops a deploy that has no yes")},
+	 NOTE("extension: has no effect, because a risk always stops a deploy that has no yes")},
 };
 
 const struct schema_section schema_top_level = {"top level", top_keys, SW_COUNT(top_keys),

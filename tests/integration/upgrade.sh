@@ -4,7 +4,7 @@
 # at once, and then upgraded again. Finally, the test upgrades the cluster's data format. After that, a downgrade is
 # impossible.
 # The old and new releases are both built from this source tree. To simulate a new feature, the new release pretends
-# that changing the placement strategy requires format version 0.7 (see proto/format_version.c).
+# that changing the placement strategy requires format version 0.8 (see proto/format_version.c).
 set -uo pipefail
 LAB=${LAB:-upgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -50,7 +50,7 @@ old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # direc
 	(cd "$repo_dir" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work_dir/build" ||
 	{ tail "$work_dir/build"; exit 1; }
 check "a service is deployed with one task on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
-check "the cluster starts with format version 0.6" output_is 0.6 cluster_format_version
+check "the cluster starts with format version 0.7" output_is 0.7 cluster_format_version
 touch "$work_dir/load"
 # Send 10 requests a second to a manager (n1) and to a worker (n4), until $work_dir/load is removed.
 for n in 1 4; do
@@ -63,7 +63,7 @@ containers_before=$(list_containers)
 echo "== upgrade one node at a time"
 first_leader=$(current_leader)
 check "a worker is upgraded" install_release n4 "$new_release"
-check "the worker reports the new release" within 10 output_is 0.7.0 release_of n4
+check "the worker reports the new release" within 10 output_is 0.8.0 release_of n4
 for n in n1 n2 n3; do
 	[ "$n" != "$first_leader" ] || continue
 	check "manager $n is upgraded" install_release "$n" "$new_release"
@@ -71,13 +71,13 @@ for n in n1 n2 n3; do
 done
 check "writes reach the managers of both releases" write_is_replicated old-leader
 check "'cluster inspect' lists the nodes with an older release" \
-	within 10 output_matches "\"$first_leader \(0.6.0\)\"" inspect_cluster
+	within 10 output_matches "\"$first_leader \(0.7.0\)\"" inspect_cluster
 check "the data format can't be upgraded yet" \
 	output_matches "the newest that all nodes support" not ctl n1 update --data-format-upgrade now
 check "the last manager, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
 check "it is running the new release, too" within 60 runs_release "$first_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
-check "all nodes support the next format version" within 10 output_matches '"NextFormatVersion": "0.7"' inspect_cluster
+check "all nodes support the next format version" within 10 output_matches '"NextFormatVersion": "0.8"' inspect_cluster
 
 echo "== a manager with the old release follows a leader with the new release"
 follower=n1
@@ -88,7 +88,7 @@ check "it receives the leader's writes" write_is_replicated old-follower
 check "the next format version is no longer available" \
 	within 10 output_lacks '"NextFormatVersion"' inspect_cluster
 check "a change that the old release would not understand is refused" \
-	output_matches "placement needs format version 0.7" \
+	output_matches "placement needs format version 0.8" \
 	not ctl n1 update --placement-strategy binpack
 
 echo "== a release whose manager does not start"
@@ -123,15 +123,15 @@ check "all nodes are upgraded" install_on_nodes "$new_release" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n is running the new release" within 90 runs_release $n "$new_release"; done
 check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
 check "a format upgrade is scheduled" within 10 output_matches '"FormatUpgradeAt"' inspect_cluster
-check "the cluster still uses format version 0.6" output_is 0.6 cluster_format_version
+check "the cluster still uses format version 0.7" output_is 0.7 cluster_format_version
 check "automatic format upgrades are turned off" ctl n1 update --data-format-upgrade hold
 check "the upgrade is no longer scheduled" output_lacks '"FormatUpgradeAt"' inspect_cluster
 check "automatic format upgrades are turned on" ctl n1 update --data-format-upgrade auto
 check "the upgrade is scheduled again" output_matches '"FormatUpgradeAt"' inspect_cluster
 check "the data format is upgraded by hand" ctl n1 update --data-format-upgrade now
-check "the cluster uses format version 0.7" output_is 0.7 cluster_format_version
+check "the cluster uses format version 0.8" output_is 0.8 cluster_format_version
 check "an event reports the new format version" \
-	output_matches 'upgrade.*older than 0.7' ctl n1 events --since 10m --until 0s
+	output_matches 'upgrade.*older than 0.8' ctl n1 events --since 10m --until 0s
 check "the placement strategy can now be changed" ctl n1 update --placement-strategy binpack
 check "new writes reach all managers" write_is_replicated all-new
 
@@ -153,10 +153,10 @@ follower=n1
 check "$follower is downgraded" install_release $follower "$old_release"
 # A manager normally restarts only with the leader's approval, but the leader now refuses nodes with the old release.
 check "its manager restarts without approval, and logs which release it needs" within 90 output_matches \
-	'fatal error.*needs release 0.7: upgrade this manager|can.t start.*needs release 0.7' \
+	'fatal error.*needs release 0.8: upgrade this manager|can.t start.*needs release 0.8' \
 	agent_log_tail $follower
 check "its agent logs the required release too" \
-	within 20 output_matches 'needs release 0.7 or later on all nodes: upgrade this node' agent_log_tail $follower
+	within 20 output_matches 'needs release 0.8 or later on all nodes: upgrade this node' agent_log_tail $follower
 check "$follower is upgraded again" install_release $follower "$new_release"
 check "the node is ready" within 60 node_is $follower ready n3 # asks n3 for the node's state
 check "new writes reach all managers again" within 60 write_is_replicated upgraded-again
@@ -164,5 +164,5 @@ token=$(ctl n1 join-token -q worker)
 check "a worker leaves" ctl n4 leave
 check "it is downgraded" install_release n4 "$old_release"
 check "it can't rejoin with the old release" \
-	output_matches 'needs release 0.7 or later on all nodes' not ctl n4 join --token "$token" 192.168.77.1:2377
+	output_matches 'needs release 0.8 or later on all nodes' not ctl n4 join --token "$token" 192.168.77.1:2377
 finish_test

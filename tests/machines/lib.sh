@@ -5,7 +5,7 @@
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../integration/lib.sh"
 trap 'rm -rf "$work_dir"; [ -n "${KEEP:-}" ] || vms down' EXIT
 timeout_s=600
-previous_commit=57d63dca5 # release 0.5
+previous_commit=606cefb16 # release 0.6
 previous_version=0.5.0~previous
 
 # gather_both_releases DIRECTORY: fills it with this release and the previous one. Builds those that $PACKAGES lacks.

@@ -345,6 +345,7 @@ static const char *const optional_calls[] = {
 	"leave: DataList",
 	"leave: List",
 	"login: RegistryCheck",
+	"service scale: Volumes", /* without a node's answer, the leader guesses */
 	"network inspect: Containers",
 	"node ls: Info",
 	"node rm: DataList",

@@ -17,11 +17,12 @@ from .site import Site
 from .undos import Entry, is_kept
 from .user import User
 
-RULES = (1, 2, 3, 4, 5, 6, 7)
+RULES = (1, 2, 3, 4, 5, 6, 7, 8)
 KINDS = {
     "days": 7, "minutes": 1, "week": 1, "backup": 6, "policy": 6, "rename-volume": 1.5, "rename-project": 3,
     "mistake": 1.5, "undo": 0, "upgrade": 1, "migration": 1, "add-volume": 1, "run": 0.5, "down": 0.5, "up": 0.5,
     "rollback": 1.5, "restore": 3, "loss": 0.5, "bad-migration": 0, "take-back": 0, "tidy": 0,
+    "guard": 0, "forget": 0,
 }
 # The lower seeds stay the pasts that they are. From this one on, about half have `before: deploy`, and these weights apply.
 FIRST_SEED_WITH_UNDOS = 10000
@@ -29,6 +30,9 @@ KINDS_WITH_UNDOS = {
     "days": 3, "backup": 4, "policy": 2, "rename-volume": 3, "rename-project": 1, "migration": 2, "run": 1, "down": 1.5,
     "restore": 4, "loss": 0.7, "bad-migration": 3, "take-back": 9, "tidy": 1,
 }
+# From this one on, the user accepts no risk, has a site (front.py), and forgets things.
+FIRST_CAREFUL_SEED = 100000
+CAREFUL_KINDS = {"guard": 30, "forget": 8, "rollback": 5, "take-back": 4}
 # The ways to deploy an edit, with their weights.
 WAYS = {("up",): 8, ("carry",): 2, ("down", "up"): 1, ("part", "up"): 1, ("part",): 1, ("run", "up"): 1,
         ("down", "run", "up"): 2}
@@ -45,7 +49,8 @@ class Past:
         self.user = User(self.site, self.observer, Project(
             "shop", self.random.choice(KEEPS + [Keep(last=30)] * 5 + [None] * 3),
             Volume("data", self.random.random() < 0.7, self.draw_own_keep(0.2)),
-            Volume("thumbs", False, self.draw_own_keep(0.25)), has_folder=self.random.random() < 0.7))
+            Volume("thumbs", False, self.draw_own_keep(0.25)), has_folder=self.random.random() < 0.7,
+            has_site=seed >= FIRST_CAREFUL_SEED))
         self.has_undos = seed >= FIRST_SEED_WITH_UNDOS
         if self.has_undos:
             self.user.file = replace(self.user.file, backs_up_first=self.random.random() < 0.5)
@@ -70,6 +75,8 @@ class Past:
 
     def draw_kind(self) -> str:
         weights = KINDS | (KINDS_WITH_UNDOS if self.has_undos else {})
+        if front := self.user.front:
+            weights |= CAREFUL_KINDS | ({"guard": 0} if front.has_prod_file else {})
         if not self.observer.deployed:
             weights = {"up": 4, "restore": 2, "days": 0.5, "loss": 0.5, "take-back": 3 * self.has_undos}
         elif self.last_good or self.observer.is_any_failing():
@@ -86,6 +93,8 @@ class Past:
         self.steps.append(kind)
         self.lab.log(f"== step {len(self.steps) - 1}: {kind}")
         getattr(self, "step_" + kind.replace("-", "_"))()
+        if self.user.is_careful and not self.last_good and "db" in self.observer.deployed and self.user.was_stopped:
+            self.user.file = replace(self.observer.deployed["db"], app_fails=False)  # gives the edit up
         # Nobody looks at the status after every command, and least of all after a mistake that has gone unnoticed.
         if not self.last_good and self.random.random() < 0.7:
             self.user.follow_status()
@@ -114,7 +123,7 @@ class Past:
 
     def run_one_off(self, service: str) -> None:
         row = self.observer.writes.new_row()
-        if service != "web" and self.user.run("compose", "run", "--rm", "-T", service, row).status == 0:
+        if service in ("db", "app") and self.user.run("compose", "run", "--rm", "-T", service, row).status == 0:
             self.observer.writes.owed.add(row)
 
     def step_up(self) -> None:
@@ -123,6 +132,19 @@ class Past:
     def step_down(self) -> None:
         if self.observer.deployed:
             self.user.run("down")
+
+    def step_guard(self) -> None:
+        assert self.user.front
+        self.user.front.has_prod_file = True
+        self.step_up()
+
+    def step_forget(self) -> None:
+        front = self.user.front
+        assert front
+        front.forgotten = self.random.choice([".env", "-f"])
+        self.user.note(f"without {front.forgotten}")
+        self.deploy(self.random.choice(["site", "app"]))
+        front.forgotten = ""
 
     def step_run(self) -> None:
         self.run_one_off(self.random.choice(["db", "app"]))

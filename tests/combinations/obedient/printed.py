@@ -25,12 +25,17 @@ def as_plain_text(output: bytes) -> str:
 
 
 def find_question(text: str) -> str | None:
-    match = re.search(r"^.*(\[y/N\]|\[Y/n\]|\[n\]o\b).*", text, re.MULTILINE)
+    match = re.search(r"^.*(\[y/N\]|\[Y/n\]|\[N\]o\b).*", text, re.MULTILINE)
     return match[0].strip() if match else None
 
 
 def has_risk(text: str) -> bool:
-    return bool(re.search(r"(deploy|rollback) has (a|\d+) risks?:", text))
+    return bool(re.search(r"(deploy|rollback|change) has (a|\d+) risks?:", text))
+
+
+def find_carries(text: str) -> list[str]:
+    """Finds the options with which a refusal offers to take data along."""
+    return [word for options in re.findall(r'add "(--carry [^"]+)"', text) for word in shlex.split(options)]
 
 
 def as_arguments(command: str) -> list[str] | None:

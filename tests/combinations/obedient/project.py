@@ -3,6 +3,7 @@ import json
 from dataclasses import dataclass
 
 from .facts import Keep, Mount
+from .front import SITE
 
 SERVICES = ("db", "app", "web")
 DB_VERSIONS, APP_VERSIONS = (15, 16, 17), (1, 2, 3, 4, 5)
@@ -35,6 +36,7 @@ class Project:
     app_version: int = APP_VERSIONS[0]
     app_fails: bool = False  # once it has migrated its data
     backs_up_first: bool = False  # before: deploy
+    has_site: bool = False  # see front.py
 
     def full_name(self, volume: Volume) -> str:
         return volume.key if volume.is_named else f"{self.name}_{volume.key}"
@@ -76,6 +78,8 @@ class Project:
                 file["volumes"][volume.key] = {"name": volume.key} if volume.is_named else {}
                 if volume.keep:
                     file["volumes"][volume.key]["x-backup"] = backup_settings("0 12 * * *", volume.keep)
+        if self.has_site:
+            file["services"]["site"] = SITE
         if self.app_fails:
             file["services"]["app"]["environment"] = {"FAILS": "1"}
         if self.keep:

@@ -23,7 +23,7 @@ class Restore:
     at: float | None = None
     snapshot: str | None = None
     with_release: bool = False
-    could_ask: bool = False  # at a terminal, and without --yes
+    could_ask: bool = False  # without --yes
     has_asked: bool = False
     # The version that was deployed at each backup, by snapshot and name. After a wrong carry, the stamp is another.
     writers: dict[tuple[str, str], int | None] = field(default_factory=dict)

@@ -55,7 +55,7 @@ class WhereWritesAre(Verdicts):
     def test_a_warning_lasts_until_the_program_has_run(self) -> None:
         self.expect(self.writes.judge_live({}, is_advised=False, has_warned=True))
         self.expect(self.writes.judge_live({"/db": files(1)}, is_advised=False, has_warned=False))
-        self.expect(self.writes.judge_live({"/db": files()}, is_advised=False, has_warned=False), "printed no risk")
+        self.expect(self.writes.judge_live({"/db": files()}, is_advised=False, has_warned=False), "without a yes")
 
     def test_only_a_program_that_migrates_takes_older_data(self) -> None:
         mounts = {"db": Mount("/db", 2), "app": Mount("/app", 2, migrates=True)}

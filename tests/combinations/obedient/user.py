@@ -9,6 +9,7 @@ from lab import polls
 
 from . import printed
 from .facts import Files, Finding
+from .front import Front
 from .observer import Observer
 from .programs import read_disks
 from .project import Project
@@ -29,6 +30,9 @@ class User:
         self.site, self.observer, self.file = site, observer, file
         self.random = random.Random()
         self.lost_disks: dict[str, Files] = {}  # what the nodes had when the cluster was last lost
+        self.has_said_yes = self.was_stopped = False  # of the last command
+        self.front = Front(site) if file.has_site else None
+        self.is_careful = file.has_site  # accepts no risk. Any other user insists on its own commands
 
     def note(self, detail: str) -> None:
         self.observer.steps[-1] += f"; {detail}"
@@ -41,11 +45,16 @@ class User:
         (self.site.checkout / "compose.yaml").write_text(self.file.compose_file(releases.index(self.file)))
 
     def answer(self, question: str, is_meant: bool) -> str:
-        """A question with a default gets that, unless it only asks to confirm advice."""
-        letters = [letter for letter in re.findall(r"\[(\w)\]\w", question) if letter != "n"]
-        if "--release" in question or "[r]" in question:
-            letters = []  # a restore's default is no, and the user draws whether to insist
-        answer = "y" if is_meant else self.random.choice(letters) if letters else "" if "/" in question else "n"
+        """A restore's default is no, and the user draws later whether to insist."""
+        if is_meant:
+            answer = "y"
+        elif "Restore" in question:
+            answer = ""
+        elif self.is_careful:
+            answer = "c" if "[c]" in question else ""
+        else:
+            answer = self.random.choice(re.findall(r"\[([cy])\]\w", question) or ["y"])
+        self.has_said_yes |= answer == "y"
         self.note(f"answers {answer or 'Enter'}")
         return answer
 
@@ -73,27 +82,36 @@ class User:
         start = Moment() if is_init else observer.capture()
         if not is_init:
             observer.history.look(start)
-        outcome = self.site.run(args, lambda question: "n" if declines else self.answer(question, role != "own" or is_undo),
+        self.has_said_yes = "--yes" in args
+        outcome = self.site.run(self.front.prepare(args) if self.front else args,
+                                lambda question: "n" if declines else self.answer(question, role != "own" or is_undo),
                                 self.is_futile, "n1" if is_init else None)
         if is_init and printed.find_latest_origin(outcome.text):
             return outcome
         if outcome.status != 0:
             self.note(f"exit {outcome.status}")
+        is_refused = outcome.status == 7 and role == "own" and (reads_file or "rollback" in args)
+        self.was_stopped = is_refused
         goes_back = "rollback" in args or "--release" in args or is_undo
         if reads_file or is_restore or args[0] == "down" or goes_back:
-            observer.read_services(self.file if reads_file else None, goes_back)
+            observer.read_services(self.file if reads_file and not is_refused else None, goes_back)
         has_undone = is_undo and bool(printed.find_way_back(outcome.text))
         live = observer.wait_for_programs(20 if (outcome.status == 0 and role == "own") or has_undone else 1.5)
         has_replaced = "is restored" in outcome.text or is_init or has_undone
-        has_warned = printed.has_risk(outcome.text) or role == "choice" or has_replaced
+        has_warned = (printed.has_risk(outcome.text) and self.has_said_yes) or role == "choice" or has_replaced
         observer.report(observer.writes.judge_live(live, is_advised, has_warned))
+        if self.front:
+            observer.report(self.front.judge())
+        if is_refused and not outcome.questions and (options := self.choose_options(args, outcome)):
+            n_words = 2 if args[0] in ("compose", "stack") else 1
+            return self.run(*args[:n_words], *options, *args[n_words:], at=at)
         for place, reason in observer.refused().items():
             if is_advised and place not in refused:
                 observer.report([Finding(2, f"after a next step, {reason}")])
         if is_undo:
             self.judge_undo(args, outcome, start, live, declines)
         # Without a terminal, --yes is how the user confirms a choice.
-        wants_yes = re.search("add --yes|--yes skips|undo --yes", outcome.text) and "--yes" not in args
+        wants_yes = re.search("add --yes|undo --yes", outcome.text) and "--yes" not in args
         if role == "choice" and outcome.status != 0 and wants_yes:
             return self.run(*words, "--yes", role=role, at=at)
         # Only the target knows whether it has the release of a generation that `down` has deleted.
@@ -104,8 +122,8 @@ class User:
             self.judge_restore(Restore(
                 None if is_init else args[2], observer.snapshots, observer.mounts(), before, {}, outcome.text,
                 outcome.status, self.site.now(), observer.deployed_name(), at, option(args, "--snapshot"),
-                "--release" in args, self.site.has_terminal and "--yes" not in args and not is_init,
-                bool(outcome.questions), observer.writers, live))
+                "--release" in args, "--yes" not in args and not is_init,
+                bool(outcome.questions) or outcome.status == 7, observer.writers, live))
         if not is_undo:
             self.read_history(args, outcome, start, reads_file)
         if role == "own" and args[:2] == ["volume", "rm"]:
@@ -117,6 +135,12 @@ class User:
         if role == "own":
             self.follow(outcome.text)
         return outcome
+
+    def choose_options(self, args: list[str], refusal: Outcome) -> list[str]:
+        """Returns what the user adds to a command that has had no terminal to ask on."""
+        if not self.is_careful:
+            return [] if "--yes" in args else ["--yes"]
+        return [] if "--carry" in args or args[0] == "compose" else printed.find_carries(refusal.text)
 
     def judge_restore(self, restore: Restore) -> None:
         if restore.project not in (None, restore.deployed_project):

@@ -1,4 +1,4 @@
-"""Rules 1 and 2: no write is lost, and none is hidden by advice, or by a default that has printed no risk."""
+"""Rules 1 and 2: no write is lost, and none is hidden by advice, or by a command that has had no yes."""
 from collections.abc import Iterable, Iterator
 
 from .facts import Files, Finding, Mount, describe, rows, stamp
@@ -9,7 +9,7 @@ class Writes:
         self.n_made = 0
         self.owed: set[str] = set()
         self.shown: dict[str, Files] = {}  # the rows that the program at each place had when it last ran
-        self.warned: set[str] = set()  # the places whose program has not run since a risk or a restore was printed
+        self.warned: set[str] = set()  # the places whose program has not run since a risk was accepted, or a restore made
 
     def new_row(self) -> str:
         self.n_made += 1
@@ -37,7 +37,7 @@ class Writes:
         for place, files in live.items():
             hidden = self.shown.get(place, frozenset()) - files
             if hidden and place not in self.warned:
-                cause = "a next step" if is_advised else "a default that printed no risk"
+                cause = "a next step" if is_advised else "a command without a yes"
                 yield Finding(2, f"{cause} hid {describe(hidden)} at {place}")
             self.shown[place] = rows(files)
             self.warned.discard(place)

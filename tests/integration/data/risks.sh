@@ -49,16 +49,17 @@ tasks=$(task_ids shop)
 write_project shop 'jobs: {<<: *app, volumes: ["jobs:/data"]}'
 risk='hidden-data: .*shop_queue'
 check "the plan names the risk" output_matches "$risk" up --dry-run
-check "a script can refuse it" refuses up --refuse-risks
-check "so can a person" output_is "" exits_with 1 at_terminal $'expect [c]arry\nexpect \\r\\x1b[K(going on in\ntype n\\n\nexpect nothing was changed' up -d --remove-orphans
+check "a script is stopped" refuses up
+check "and told what to type" was_told 'nothing was changed.*add --yes'
+check "a person can refuse it" output_is "" exits_with 7 at_terminal $'expect [c]arry\nexpect [N]o:\ntype n\\n\nexpect nothing was changed' up -d --remove-orphans
 check "nothing has changed" output_is "$tasks" task_ids shop
-check "the person has it carried" at_terminal $'expect [c]arry\ntype c\\n' up -d --remove-orphans
+check "the person has it carried" at_terminal $'expect [N]o:\ntype c\\n' up -d --remove-orphans
 check "the jobs are there" output_is 239 inside shop_jobs 'cat /data/jobs'
 
 echo "== a rollback returns to older data"
 check "more jobs arrive" inside shop_jobs 'echo 240 >/data/jobs'
 risk='hidden-data: .*shop_jobs'
-check "it can be refused" refuses laptop stack rollback --refuse-risks shop
+check "it is stopped" refuses laptop stack rollback shop
 check "--yes asks nothing" at_terminal 'expect warning: this rollback has a risk' stack rollback --yes shop
 check "status says what was left behind" remember despite_alerts laptop status
 check "its command works" follow_advice "$carry_command"
@@ -90,9 +91,9 @@ check "the first service returns" up
 echo "== a release in two commands"
 check "the project is taken down" laptop down
 write_project shop 'redis: {<<: *app, volumes: ["blank2:/data"]}'
-check "a migration on a renamed volume is named" refuses laptop compose run --rm -T --refuse-risks redis true
-check "a script is warned, and migrates" remember laptop compose run --rm -T redis sh -c 'echo schema >/data/file'
-check "the deploy after it is still refused" refuses up --refuse-risks
+check "a migration on a renamed volume is stopped" refuses laptop compose run --rm -T redis true
+check "with a yes, it migrates" remember laptop compose run --rm -T --yes redis sh -c 'echo schema >/data/file'
+check "the deploy after it is still refused" refuses up
 write_project shop 'redis: {<<: *app, volumes: ["queue:/data"]}'
 check "the earlier name is no risk" up --refuse-risks
 
@@ -100,13 +101,13 @@ echo "== a forgotten file"
 echo 'services: {redis: {x-http: {host: shop.test, port: 80, certificate: none}, network_mode: !reset null, command: httpd -f}}' >prod.yaml
 check "a second file adds a route" up -f compose.yaml -f prod.yaml
 risk='missing-file: .*prod.yaml'
-check "a deploy without it is named" refuses up --refuse-risks
-check "it is made all the same" up
+check "a deploy without it is stopped" refuses up
+check "it is made all the same" up --yes
 check "and rolled back" laptop stack rollback shop
-check "the file is still missed" refuses up --refuse-risks
+check "the file is still missed" refuses up
 mkdir context && echo 'FROM busybox' >context/Dockerfile
 echo 'services: {built: {build: context, init: true, command: sleep 1d, network_mode: none}}' >built.yaml
-check "a person is asked before a build" exits_with 1 at_terminal $'expect missing-file\nexpect countdown\ntype n\\n\nexpect nothing was changed' up -d -f compose.yaml -f built.yaml
+check "a person is asked before a build" exits_with 7 at_terminal $'expect missing-file\nexpect [y/N]\ntype n\\n\nexpect nothing was changed' up -d -f compose.yaml -f built.yaml
 check "which has not run" output_lacks shop-built ctl n1 image ls
 check "the project goes" laptop down -v
 
@@ -119,7 +120,7 @@ check "it has rows and uploads" inside old_web 'echo row >/data/file; echo photo
 write_project new "$site"
 check "while the old one runs, there is a warning" output_matches 'deployed stack old.*--carry old_rows=new_rows' up --dry-run
 check "the old one is removed" laptop stack rm old
-check "a script is warned, and goes on" remember up
+check "with a yes, a script is warned" remember up --yes
 check "of its volume" was_told 'hidden-data: .*old_rows'
 check "and of its folder" was_told 'hidden-data: .*old:./uploads'
 check "its advice shows both sides" follow_advice 'swarmctl stack data [a-z]+'
@@ -151,7 +152,7 @@ write_project db "$db}"
 check "it is deployed with an anonymous volume" up
 check "it has tables again" inside db_db 'echo tables >/pg/data/file'
 check "it is taken down" laptop down
-check "up warns" remember up
+check "up warns" remember up --yes
 check "of the anonymous volume" was_told 'hidden-data: '
 check "and of the mark for scratch space" was_told 'x-swarm-data: scratch'
 check "the choices are listed" remember laptop stack data db
@@ -159,7 +160,7 @@ check "the printed command works" follow_advice "$carry_command"
 check "the tables are back" output_is tables inside db_db 'cat /pg/data/file'
 check "the tag moves to version 18" publish postgres 'ENV PG_MAJOR=18\nVOLUME /pg'
 risk='major-version: .*17.*18'
-check "the version is named" refuses up --refuse-risks
+check "the version is named" refuses up
 check "and so is the VOLUME that is gone" was_told 'hidden-data: '
 check "the database is as it was" output_is tables inside db_db 'cat /pg/data/file'
 check "it goes" laptop down -v
@@ -171,7 +172,7 @@ write_project db "db: {<<: *app, image: \"$registry/postgres:\${PG:-17}\", volum
 PG=16 check "the variable chooses the first" up
 check "it has tables" inside db_db 'echo tables >/pg/file'
 risk='major-version: .*16.*17'
-check "a deploy that lacks the variable is named" refuses up --refuse-risks
+check "a deploy that lacks the variable is named" refuses up
 check "it goes" laptop down -v
 
 echo "== a carry gives a program another version's files, which were on another node"
@@ -210,7 +211,7 @@ check "root writes" inside users_app 'echo row | tee /data/log /files/log'
 check "another service has dropped its privileges" inside users_db 'mkdir /data/pg /data/lost+found; echo row >/data/pg/log; chown -R 999 /data/pg; chmod 700 /data/*'
 write_project users "app: {<<: *app, image: $registry/tool:2, $mounts}" 'db: {<<: *app, volumes: ["queue:/data", /own]}'
 risk='unwritable-data: .*from user root to app, .*users_rows.*/data/log belongs to 0:0, with mode 644'
-check "the image's user is named" refuses up --refuse-risks
+check "the image's user is named" refuses up
 check "also for the folder" was_told 'unwritable-data: .*users:./files'
 check "the advice stops the service" follow_advice 'swarmctl compose stop [^"]+'
 check "and changes the owner" follow_advice 'swarmctl compose run [^"]+'
@@ -220,13 +221,50 @@ write_project users "app: {<<: *app, image: $registry/tool:2, $mounts}" 'db: {<<
 check "a user who owns the files is no risk" up --dry-run --refuse-risks
 check "root writes to an anonymous volume" inside users_db 'echo row >/own/log'
 risk='unwritable-data: .*from user root to 999, .*/own/log'
-check "then that user is named" refuses up --refuse-risks
+check "then that user is named" refuses up
 check "the advice works in the running container" follow_advice 'swarmctl exec [^"]+'
 check "and ends the risk" up --refuse-risks
 check "the project is taken down" laptop down
 write_project users "app: {<<: *app, image: $registry/tool:2, user: nobody, $mounts}"
 risk='unwritable-data: .*from user app to nobody'
-check "its user is remembered" refuses up --refuse-risks
+check "its user is remembered" refuses up
+check "it goes" laptop down -v
+
+echo "== two servers on a database's files"
+mkdir ../store && cd ../store || exit
+check "a server's image is published" publish server 'VOLUME /data'
+server="db: {<<: *app, image: $registry/server, volumes: [\"rows:/data\"]"
+write_project store "$server}" 'web: {<<: *app, volumes: ["jobs:/uploads"]}'
+check "it is deployed" up
+check "it has rows" inside store_db 'echo row >/data/file'
+check "and uploads" inside store_web 'echo photo >/uploads/file'
+tasks=$(task_ids store)
+risk='second-writer: .*store_rows'
+check "service scale is stopped" refuses laptop service scale store_web=2 store_db=2
+check "so is service update" refuses laptop service update --replicas 2 store_db
+check "and another service on the volume" refuses laptop service create --name twin --mount source=store_rows,target=/data "$registry/server" sleep 1d
+check "and start-first" refuses laptop service update --update-order start-first store_db
+check "nothing has changed" output_is "$tasks" task_ids store
+check "replicas that share uploads draw only a warning" output_matches 'warning: .*has a risk' laptop service scale store_web=2
+write_project store "$server, deploy: {update_config: {order: start-first}}}"
+check "start-first in the file is stopped too" refuses up
+check "a yes deploys it" up --yes
+write_project store "$server, environment: {V: 2}, deploy: {update_config: {order: start-first}}}"
+check "and covers the next update" up
+check "it goes" laptop down -v
+
+echo "== a database in the container"
+notes() { write_project notes "app: {<<: *app, environment: {V: $1}, volumes: [\"blank:/data\"]}"; } # VERSION
+notes 1
+check "it is deployed" up
+check "its program writes elsewhere" inside notes_app 'mkdir -p /app/data && echo note >/app/data/notes.db'
+notes 2
+risk='hidden-data: .*/app/data/notes.db.* mount at /data'
+check "an update is stopped" refuses up
+check "the advice saves the files" follow_advice 'swarmctl cp [^"]+'
+check "they are on the laptop" output_is note cat saved/notes.db
+check "a write to the mount ends the doubt" inside notes_app 'echo row >/data/file'
+check "so the update goes on" up
 check "it goes" laptop down -v
 
 echo "== false alarms"

@@ -4,12 +4,13 @@
 # Test old_release_0_2: slow, 300 s: 0bc165bf
 # Test old_release_0_3: slow, 470 s: ccd72428
 # Test old_release_0_4: slow, 470 s: 4abf6aa9
+# Test old_release_0_5: slow, 470 s: 57d63dca5
 # Usage: old_release.sh [COMMIT [hold]]
 # Builds an earlier release from git, fills a cluster with every kind of object, and upgrades it node by node under
 # requests. Then it updates the services, reboots the nodes, reads everything back, and restores the old backup.
 # With "hold", the cluster keeps the old release's data format throughout.
 set -uo pipefail
-commit=${1:-57d63dca5} format_upgrade=${2:-now}
+commit=${1:-606cefb16} format_upgrade=${2:-now}
 LAB=${LAB:-old${commit:0:4}}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"

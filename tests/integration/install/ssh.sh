@@ -12,9 +12,9 @@ export SWARM_AGENT_OPTIONS="--docker-engine $work_dir/docker.sock ${SWARM_AGENT_
 . "$integration_dir/install/ssh/servers.sh"
 mkdir app
 
-make_release slow 0.6.0 "rm /usr/local/bin/swarmctl; touch $work_dir/begun; flock $work_dir/gate true"
-make_release next 0.7.0 "LAB=$LAB $lab_script upgrade \$(uname -n) $bin/next"
-make_release broken 0.7.0 true
+make_release slow 0.7.0 "rm /usr/local/bin/swarmctl; touch $work_dir/begun; flock $work_dir/gate true"
+make_release next 0.8.0 "LAB=$LAB $lab_script upgrade \$(uname -n) $bin/next"
+make_release broken 0.8.0 true
 sed -e "s|^@SOURCE@|URIs: file://$work_dir/next|" -e "s|^@CHECKSUMS@|$(<next/SHA256SUMS)|" \
 	"$repo_dir/deploy/install.sh" >next/install.sh
 cp -r first damaged
@@ -154,7 +154,7 @@ check "it is a worker again" within 30 output_is "" manager_state n3
 check "a release that does not take effect stops the upgrade" \
 	output_matches "stopped: n. does not report" not client cluster upgrade --release broken --timeout 1s
 check "the cluster is upgraded from a URL" client cluster upgrade --release "file://$work_dir/next"
-check "every node has the release" output_is "n1=0.7.0 n2=0.7.0 n3=0.7.0" versions
+check "every node has the release" output_is "n1=0.8.0 n2=0.8.0 n3=0.8.0" versions
 check "no manager awaits its restart" output_is "" find "$run_dir"/n*/run -maxdepth 1 -name manager.outdated
 check "a second run skips every node" output_is 3 grep -c "already has" <(client cluster upgrade)
 

@@ -12,7 +12,7 @@ n_servers=2
 . "$integration_dir/install/ssh/servers.sh"
 echo "* $(<host_key.pub)" >known_hosts
 mkdir owner colleague project keys
-kept=/var/cache/swarm-build/release-0.6.0
+kept=/var/cache/swarm-build/release-0.7.0
 
 # The laptops see no release that this machine was installed from, and none that this clone has built.
 cp "$bin/swarmctl" bin/
@@ -47,8 +47,8 @@ check "n1 keeps the release" keep_on_n1
 [ "$(dpkg --print-architecture)" = amd64 ] && other_arch=arm64 || other_arch=amd64
 printf '#!/bin/sh\necho %s\n' "$other_arch" | install /dev/stdin n2-bin/dpkg
 check "the advice names the first server" output_matches "run: deploy/start --arch $other_arch root@n1$" not add_n2
-archive=swarm_0.6.0_linux_$other_arch.tar.gz
-make_release slow 0.6.0 "echo Unpacking; sleep 4"
+archive=swarm_0.7.0_linux_$other_arch.tar.gz
+make_release slow 0.7.0 "echo Unpacking; sleep 4"
 cp slow/*.gz "first/$archive"
 (cd first && sha256sum -- *.gz >SHA256SUMS)
 echo >>"first/$archive"
@@ -64,12 +64,12 @@ add_n2 >added.out 2>&1
 check "a manager that nobody reaches is a failure" test $? = 1
 check "the error says so" grep "has joined, but the other nodes can't connect" added.out
 check "the release came from n1" grep "Copying $archive from ssh://root@n1" added.out
-check "the laptop keeps a copy" cmp "first/$archive" "colleague/.cache/swarm/release-0.6.0/$archive"
+check "the laptop keeps a copy" cmp "first/$archive" "colleague/.cache/swarm/release-0.7.0/$archive"
 check "the installation showed its progress" grep "Still installing, after .* s: Unpacking" added.out
 print_advised() { sed -n 's/192.168.77.0/192.0.2.0/; /^    ufw /p' added.out; }
 check "the manual's commands are named" output_is "$(grep '^    ufw allow' "$repo_dir/docs/operate/ports.md")" print_advised
 on_node n2 nft delete table inet wall
 check "with open ports, the same command succeeds" output_matches "already in the cluster" add_n2
-check "an upgrade needs no option" output_is "Every node runs 0.6.0." colleague cluster upgrade --confirm
+check "an upgrade needs no option" output_is "Every node runs 0.7.0." colleague cluster upgrade --confirm
 for n in n1 n2; do cut_connections $n; done
 finish_test

@@ -81,8 +81,6 @@ echo "== the cluster"
 check "the next run creates it" start_n1_at_terminal
 cp out start.log
 check "and selects its context" has_said "Context n1 is selected"
-check "it says that silence changes nothing there" has_said "nobody answers changes nothing"
-check "and has set that" output_matches '"StopsUnanswered": true' on_laptop swarmctl cluster inspect
 check "it has no advice about the PATH" output_lacks PATH cat start.log
 check "there was no further build" output_is 2 count_builds
 check "swarmctl is on the PATH" output_matches "n1 .*Leader" on_laptop swarmctl node ls
@@ -91,7 +89,7 @@ check "and knows the release" on_laptop swarmctl node add --method archive --ski
 echo "== servers that are in a cluster"
 check "an older clone is refused" output_matches 'newer than this clone.* "git pull"' not start root@n1
 echo 'swarm-node (99.0.0) unstable; urgency=medium' >"my clone/debian/changelog" && commit second
-check "a newer one offers the upgrade" output_matches "runs Swarm 0.6.0.*upgrade all nodes\?.*add --yes" not start root@n1
+check "a newer one offers the upgrade" output_matches "runs Swarm 0.7.0.*upgrade all nodes\?.*add --yes" not start root@n1
 check "a worker is refused" output_matches "Name one of the managers" not start root@n3
 check "a second server is pointed to node add" output_matches "run: swarmctl node add root@n2" not start root@n2
 # shellcheck disable=SC2086

@@ -38,17 +38,17 @@ nsenter --net="/run/netns/swl-$LAB-reg" python3 "$integration_dir/install/releas
 background_pids+=($!)
 check "the forge listens" within 10 output_matches ":8443 " nsenter --net="/run/netns/swl-$LAB-reg" ss -ltn
 in_clone remote add origin "https://user:secret@${site#https://}/owner/swarm.git"
-publish v1 0.6.0 "$bin" true
+publish v1 0.7.0 "$bin" true
 
 echo "== a bad download installs nothing"
 echo cut >fault
-check "one is cut" output_matches "nothing was installed, because the download of swarm_0.6.0.* is partial: it has [0-9]+ of" not start_n1
+check "one is cut" output_matches "nothing was installed, because the download of swarm_0.7.0.* is partial: it has [0-9]+ of" not start_n1
 echo damage >fault
-check "one is damaged" output_matches "nothing was installed, because the download of swarm_0.6.0.* is damaged" not start_n1
+check "one is damaged" output_matches "nothing was installed, because the download of swarm_0.7.0.* is damaged" not start_n1
 rm fault
 check "plain HTTP is refused" output_matches "expected a directory, or an https:// address" not start --release "http://${site#https://}" root@n1
 echo 1 >"my clone/note" && commit second
-check "so is the release of another commit" output_matches "download/v1 has the wrong version: 0.6.0 is of commit" \
+check "so is the release of another commit" output_matches "download/v1 has the wrong version: 0.7.0 is of commit" \
 	not start --release "$site/owner/swarm/releases/download/v1" root@n1
 check "also in a directory" output_matches "because www/owner/swarm/releases/download/v1 has the wrong version" \
 	not start --release www/owner/swarm/releases/download/v1 root@n1
@@ -68,17 +68,17 @@ in_clone checkout -q .
 echo "== the release at the clone's origin"
 check "it makes a cluster, on a disk that is too small for a build" start_n1
 cp out start.log
-check "and names the place, without the password" output_matches "taking Swarm 0.6.0 from $site/owner/swarm/releases/download/v1$" cat start.log
+check "and names the place, without the password" output_matches "taking Swarm 0.7.0 from $site/owner/swarm/releases/download/v1$" cat start.log
 n_downloads=$(count_downloads)
 rm -r "my clone/build"
 check "a further server gets it from the first" on_laptop swarmctl node add --method archive --skip-check clock root@n3
 rm n3-bin/swarmctl
 check "one whose programs were removed comes back as itself" output_matches "already in the cluster" \
 	on_laptop swarmctl node add --method archive --skip-check clock root@n3
-check "a second run has nothing to do" output_matches "Every node runs 0.6.0" start root@n1
+check "a second run has nothing to do" output_matches "Every node runs 0.7.0" start root@n1
 mv home first-home && mkdir -p home/bin
 check "a second laptop connects" start --yes root@n1
-check "and sees both nodes" output_is "n1=0.6.0 n3=0.6.0" versions
+check "and sees both nodes" output_is "n1=0.7.0 n3=0.7.0" versions
 check "nothing was downloaded again" output_is "$n_downloads" count_downloads
 [ $has_failed = 0 ] || finish_test
 
@@ -86,24 +86,24 @@ echo "== an upgrade that stops halfway"
 in_clone checkout -q unpublished
 in_clone tag -d unpublished >/dev/null
 # The installation on n3 fails until the file is gone.
-publish v2 0.7.0 "$bin/next" "[ \$(uname -n) = n1 ] || [ ! -e $work_dir/apt-fails ]
+publish v2 0.8.0 "$bin/next" "[ \$(uname -n) = n1 ] || [ ! -e $work_dir/apt-fails ]
 LAB=$LAB $lab_script upgrade \$(uname -n) $bin/next"
 mkdir -p home/.local/bin && ln -s "$(readlink home/bin/swarmctl)" home/.local/bin/swarmctl
 check "this laptop lacks a login" output_matches "add --host n3=USER@HOST" not start root@n1
-check "a link from an earlier run leads to the new client too" output_matches client-0.7.0/ readlink home/.local/bin/swarmctl
+check "a link from an earlier run leads to the new client too" output_matches client-0.8.0/ readlink home/.local/bin/swarmctl
 check "it is not begun without a yes" output_matches "To agree, add --yes" not start --host n3=root@n3 root@n1
-check "so the nodes are as they were" output_is "n1=0.6.0 n3=0.6.0" versions
+check "so the nodes are as they were" output_is "n1=0.7.0 n3=0.7.0" versions
 touch apt-fails
 check "it stops at n3" output_matches "stopped.*n3" not start --host n3=root@n3 --yes root@n1
 check "the first server goes ahead, as it does if it is not the leader" "$lab_script" upgrade n1 "$bin/next"
 # The tests' next release tells its version only to the managers.
 rm n1-bin/swarmctl
-printf '#!/bin/sh\n[ "$1" = info ] || exec %s "$@"\n%s "$@" | sed "s/^Version: .*/Version: 0.7.0/"\n' "$bin/swarmctl" "$bin/swarmctl" |
+printf '#!/bin/sh\n[ "$1" = info ] || exec %s "$@"\n%s "$@" | sed "s/^Version: .*/Version: 0.8.0/"\n' "$bin/swarmctl" "$bin/swarmctl" |
 	install /dev/stdin n1-bin/swarmctl
-check "so the nodes differ" within 30 output_is "n1=0.7.0 n3=0.6.0" versions
-check "a second run does not call that success" output_matches "not every node runs Swarm 0.7.0" not start root@n1
+check "so the nodes differ" within 30 output_is "n1=0.8.0 n3=0.7.0" versions
+check "a second run does not call that success" output_matches "not every node runs Swarm 0.8.0" not start root@n1
 rm apt-fails
-check "with a yes, it finishes the upgrade" output_matches "Every node runs 0.7.0" start --yes root@n1
-check "of both nodes" output_is "n1=0.7.0 n3=0.7.0" versions
+check "with a yes, it finishes the upgrade" output_matches "Every node runs 0.8.0" start --yes root@n1
+check "of both nodes" output_is "n1=0.8.0 n3=0.8.0" versions
 check "nothing was ever built" output_is 0 count_builds
 finish_test

@@ -2,11 +2,12 @@
 # Test: functional, 90 s
 # Test ways_in_0_3: slow, 90 s: ccd72428
 # Test ways_in_0_4: slow, 90 s: 4abf6aa9
+# Test ways_in_0_5: slow, 90 s: 57d63dca5
 # Usage: ways_in.sh [COMMIT]
 # Deploys one file by each way in, onto each kind of stack, with the clients of an earlier release and of this one.
 # The cluster begins with the earlier release, and is then upgraded. docs/stacks.md, "Three sets of rules", has the answers.
 set -uo pipefail
-commit=${1:-57d63dca5}
+commit=${1:-606cefb16}
 LAB=${LAB:-ways${commit:0:4}}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"

@@ -92,7 +92,7 @@ echo "== a guess replaces no data"
 check "the volume is backed up" output_matches "holds .*shop_data" laptop volume backup data
 check "outside the project, its full name is suggested" output_matches 'Did you mean .*"shop_data"' eval '(cd / && laptop volume restore data)'
 check "a script is told the full name" output_matches "needs the full name: shop_data" not laptop volume restore --yes data
-check "a person is asked" at_terminal $'expect would act on shop_data\nexpect [n]o\ntype y\\n\nexpect Restoring snapshot' volume restore --yes data
+check "a person is asked" at_terminal $'expect would act on shop_data\nexpect [y/N]\ntype y\\n\nexpect Restoring snapshot' volume restore --yes data
 check "a volume gets the short name" laptop volume create data
 check "which brings a warning" output_matches "for the project's, write shop_data" laptop volume inspect data
 check "and is meant by it" output_matches '^data$' laptop volume rm data

@@ -69,14 +69,15 @@ check_team_with_new_swarmctl() {
 	check "no task of its data was replaced" output_is "$tasks" team_data_tasks
 
 	team_uploads=media
-	check "a renamed volume draws advice" output_matches "--carry team_uploads" with_team laptop up -d
+	check "a renamed volume draws advice" output_matches "--carry team_uploads" not with_team laptop up -d
+	check "it is deployed all the same" with_team laptop up -d --yes
 	check "the advice is followed" with_team laptop up -d --carry-data
 	check "that copies the volume" team_has app app
 	check "and leaves the database alone" team_has db new
-	check "a rollback goes to the old release's first image" laptop stack rollback team 1
+	check "a rollback goes to the old release's first image" laptop stack rollback --yes team 1
 	check "that runs" within 60 output_is one in_team app 'cat /version'
 	check "and the path still means the copy" team_has taken copy
-	check "the project is deployed again" with_team laptop up -d
+	check "the project is deployed again" with_team laptop up -d --yes
 
 	entry=$(entry_node)
 	check "the entry node, $entry, steps down" laptop node update --label-add swarm.entry=off "$entry"

@@ -23,7 +23,7 @@ SCRIPT
 	tar -czf "$1/swarm_$2_linux_$(dpkg --print-architecture).tar.gz" tree
 	(cd "$1" && sha256sum -- *.gz >SHA256SUMS)
 }
-make_release first 0.6.0 true
+make_release first 0.7.0 true
 
 for key in host_key user_key; do ssh-keygen -q -t ed25519 -N '' -f $key; done
 cp user_key locked_key
