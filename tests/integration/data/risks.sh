@@ -29,11 +29,11 @@ task_ids() { laptop stack ps -q --filter desired-state=running "$1" | sort; }
 remember() { "$@" >"$work_dir/said" 2>&1 || { cat "$work_dir/said" && false; }; } # COMMAND...
 was_told() { grep -E -e "$1" "$work_dir/said" || { cat "$work_dir/said" && false; }; }
 refuses() { remember exits_with 7 "$@" && was_told "$risk"; } # COMMAND...: must name $risk
-follow_advice() { # PATTERN: runs each of the commands in the last output that match it
+follow_advice() { # PATTERN [OPTION]: runs each of the commands in the last output that match it
 	local command
 	was_told "$1" >/dev/null || return
 	grep -oE -e "$1" "$work_dir/said" | sort -u | while read -r command; do
-		eval "laptop ${command#swarmctl }" </dev/null || exit
+		eval "laptop ${command#swarmctl } ${2:-}" </dev/null || exit
 	done
 }
 carry_command='swarmctl volume carry [^ ")]+'
@@ -62,7 +62,8 @@ risk='hidden-data: .*shop_jobs'
 check "it is stopped" refuses laptop stack rollback shop
 check "--yes asks nothing" at_terminal 'expect warning: this rollback has a risk' stack rollback --yes shop
 check "status says what was left behind" remember despite_alerts laptop status
-check "its command works" follow_advice "$carry_command"
+check "its command would replace files, and needs a yes" exits_with 7 laptop volume carry shop_jobs
+check "with that, it works" follow_advice "$carry_command" --yes
 check "the later jobs are back" output_is 240 inside shop_redis 'cat /data/jobs'
 check "status is content" output_lacks 'volume carry' despite_alerts laptop status
 
@@ -193,8 +194,7 @@ check "it advises no rollback" output_is "" sed -n /rollback/p "$work_dir/said"
 undo_command='swarmctl stack undo db d[0-9]+'
 check "it prints the way back" was_told "$undo_command"
 check "so does the status" output_matches "To return db to its data .*: $undo_command" not laptop status
-sed -i '/stack undo/s/$/ --yes/' "$work_dir/said"
-check "that command works" follow_advice "$undo_command --yes"
+check "that command works" follow_advice "$undo_command" --yes
 check "the new rows are back" within 20 output_is new inside db_db 'cat /pg/file'
 check "the update that had paused is no problem any more" within 20 laptop status
 check "it goes" laptop down -v
