@@ -3,11 +3,9 @@ import json
 from collections.abc import Iterator
 
 from .facts import Finding
+from .project import SITE
 from .site import Site
 
-SITE = {"image": "busybox", "init": True, "restart": "unless-stopped", "environment": {"TOKEN": "${TOKEN}"},
-        "command": ["sh", "-c", "mkdir -p /www; echo open >/www/index.html; exec httpd -f -h /www"],
-        "x-http": {"host": "site.test", "port": 80, "certificate": "none"}, "deploy": {"update_config": {"monitor": "1s"}}}
 PROD_FILE = {"services": {"site": {"x-http": SITE["x-http"] | {"password": "users"}}},
              "secrets": {"users": {"content": "ann:pear"}}}
 

@@ -3,10 +3,12 @@ import json
 from dataclasses import dataclass
 
 from .facts import Keep, Mount
-from .front import SITE
 
 SERVICES = ("db", "app", "web")
 DB_VERSIONS, APP_VERSIONS = (15, 16, 17), (1, 2, 3, 4, 5)
+SITE = {"image": "busybox", "init": True, "restart": "unless-stopped", "environment": {"TOKEN": "${TOKEN}"},
+        "command": ["sh", "-c", "mkdir -p /www; echo open >/www/index.html; exec httpd -f -h /www"],
+        "x-http": {"host": "site.test", "port": 80, "certificate": "none"}, "deploy": {"update_config": {"monitor": "1s"}}}
 
 
 @dataclass(frozen=True)
