@@ -142,6 +142,9 @@ class Player(Project):
             words = [words[0], "--pull", "missing", *words[1:]]
         if self.options.laptop and words[0] == "up" and self.is_unhealthy():
             words = [words[0], "--wait-timeout", str(UNHEALTHY_WAIT_S), *words[1:]]
+        # Compose takes every risk without a question, so only a deploy that has had its yes can be compared.
+        if not self.options.record and words[0] in ("up", "create", "run", "scale"):
+            words = [words[0], "--yes", *words[1:]]
         project = ["-p", self.name + "n", "-f", "neighbor/compose.yml"] if is_neighbor else []
         return [*shlex.split(os.environ["COMPOSE"]), *project, *words]
 

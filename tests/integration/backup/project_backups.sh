@@ -133,7 +133,7 @@ check "all data is back" output_is first read_all shop
 check "status does not advise a carry over it" output_matches "Next step: swarmctl stack data shop" despite_alerts laptop status
 check "it writes" write_all shop fourth
 unset DB
-check "the release comes back on request" output_matches "release of that backup is deployed" laptop stack restore shop --release
+check "the release comes back on request" output_matches "release of that backup is deployed" laptop stack restore shop --release --yes
 check "with its volume" output_matches '"shop_data"' laptop service inspect shop_db --format '{{json .Spec.TaskTemplate.ContainerSpec.Mounts}}'
 check "and its data" output_is first read_all shop
 check "it is the release of the file" output_matches "No changes" laptop stack plan

@@ -53,14 +53,14 @@ echo "== another image"
 export LATER=later
 check "the database gets one" env DB_IMAGE=busybox:latest "$lab_script" laptop up -d
 check "it writes" write_note shop_db third
-check "a person is told, and may stop" exits_with 1 at_terminal 'expect busybox (now busybox:latest)
+check "a person is told, and may stop" exits_with 7 at_terminal 'expect busybox (now busybox:latest)
 expect [r]elease
 type n\n' stack restore shop
 check "nothing has changed" output_is third laptop exec shop_db cat /data/note
 check "the release is saved" within 60 state_is_saved
 check "or take the release too" at_terminal 'expect [r]elease
 type r\n
-expect Restore all the same
+expect [y/N]
 type y\n
 expect release of that backup is deployed' stack restore shop
 check "which has its own data" output_is first laptop exec shop_db cat /data/note

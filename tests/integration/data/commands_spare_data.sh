@@ -21,8 +21,8 @@ up() { laptop up -d --timeout 90s "$@"; }
 inside() { laptop exec "$1" sh -c "$2"; } # SERVICE SCRIPT
 task_ids() { laptop stack ps -q --filter desired-state=running shop | sort; }
 decline_at_terminal() { # OPTION...: prints what was expected in vain
-	local dialog=$'expect all the same?\ntype n\\n\nexpect nothing was changed'
-	exits_with 1 python3 "$integration_dir/drive_terminal.py" "$dialog" "$lab_script" laptop up -d "$@"
+	local dialog=$'expect all the same? [y/N]\ntype n\\n\nexpect nothing was changed'
+	exits_with 7 python3 "$integration_dir/drive_terminal.py" "$dialog" "$lab_script" laptop up -d "$@"
 }
 
 mkdir -p "/var/lib/swarm-lab/$LAB/n2"
@@ -33,7 +33,7 @@ check "the project is deployed on n2" up
 check "it has data" inside shop_db 'echo last month >/data/rows'
 check "and uploads" inside shop_web 'echo photo >/data/file'
 DB=pg17
-check "its database starts afresh" up
+check "its database starts afresh" up --yes
 check "and takes orders" inside shop_db 'echo orders >/data/rows'
 V=2 check "a release is deployed" up
 check "and rolled back" laptop stack rollback shop
@@ -46,11 +46,11 @@ check "a plan finds that a copy would not fit" output_matches "take 23.*MB, and 
 check "so does the deploy" output_matches "Nothing was changed" not up --carry-data
 check "no task was stopped" output_is "$tasks" task_ids
 check "room is made" inside shop_web 'rm /data/big'
-check "a deploy without the option advises a copy" output_matches 'add "--carry shop_uploads"' up
+check "a deploy without the option advises a copy" output_matches 'add "--carry shop_uploads"' up --yes
 check "the new volume is written to" inside shop_web 'echo early >/data/file'
 check "at a terminal, the user can decline" output_is "" decline_at_terminal --carry-data
 check "so it keeps its files" output_is early inside shop_web 'cat /data/file'
-check "a script is told what it replaces" output_matches "shop_media already has .* kept data" up --carry-data
+check "a script is told what it replaces" output_matches "shop_media already has .* kept data" up --carry-data --yes
 check "the uploads are back" output_is photo inside shop_web 'cat /data/file'
 check "the database has its orders" output_is orders inside shop_db 'cat /data/rows'
 WEB=uploads

@@ -60,27 +60,27 @@ each "survives a rollback" goes_on rollback
 
 echo "== rename"
 ctl n2 node update --availability pause n1 >/dev/null
-NAMED=new1 check "a service with a renamed volume starts on another node" up
+NAMED=new1 check "a service with a renamed volume starts on another node" up --yes
 cp "$work_dir/out" "$work_dir/last"
 check "and writes there" inside named 'touch /data/early'
 ctl n2 node update --availability active n1 >/dev/null
-NAMED=new1 check "its files are carried afterward" up --carry-data
+NAMED=new1 check "its files are carried afterward" up --carry-data --yes
 check "what it wrote meanwhile is kept" within 30 compgen -G "/var/lib/swarm-lab/$LAB/n[23]/volumes/shop_new1.kept-*/_data/early"
-check "the other mounts get other sources" up_renamed
+check "the other mounts get other sources" up_renamed --yes
 cat "$work_dir/out" >>"$work_dir/last"
 each "up says what is hidden" was_told " .* at /data: it now mounts .* files are in .* on n1"
-check "the advice is followed" up_renamed --carry-data
+check "the advice is followed" up_renamed --carry-data --yes
 each "is carried over" has_rows
 inside named 'touch /data/later'
 check "to repeat that copies nothing" output_matches "nothing is copied" up_renamed --carry-data
 check "so later files stay" inside named 'test -e /data/later'
-check "a rollback returns to the old sources" laptop stack rollback shop 2
+check "a rollback returns to the old sources" laptop stack rollback --yes shop 2
 each "is as it was" goes_on rename
-check "one deploy can rename and carry" up_renamed --carry-data
+check "one deploy can rename and carry" up_renamed --carry-data --yes
 each "is carried again" has_rows
 check "what that replaced is kept" compgen -G "/var/lib/swarm-lab/$LAB/n1/volumes/shop_new1.kept-*/_data/later"
 # An edit alone would leave new2 at the image's VOLUME, as Compose does.
-check "a rollback returns to the old sources again" laptop stack rollback shop
+check "a rollback returns to the old sources again" laptop stack rollback --yes shop
 check "and they are deployed" up
 
 echo "== a disk is not mounted"
@@ -126,7 +126,7 @@ each "is as it was backed up" goes_on restore
 
 echo "== down and up"
 check "the project is taken down" laptop down
-check "and comes back" up
+check "and comes back" up --yes
 check "anonymous: starts empty, as under Compose" inside anonymous '! test -e /data/rows'
 check "the old volume is listed as unused" within 20 output_matches '^anon-[^.]*:$' \
 	ctl n2 stack data shop --format '{{.Name}}:{{.UsedBy}}'

@@ -55,7 +55,7 @@ check "no write was lost" no_write_was_lost
 
 echo "== a host leaves and joins again"
 old_id=$(ctl "$target" info --format '{{.Swarm.NodeID}}')
-check "leave names the data" output_matches 'shop_db.1 keeps its data in the volume "shop_data"' ctl "$target" leave
+check "leave names the data" output_matches 'shop_db.1 keeps its data in the volume "shop_data"' ctl "$target" leave --yes
 check "the host joins" ctl "$target" join --token "$(ask join-token -q worker)" 192.168.77.1:2377
 check "the task names the host" within 30 advises "swarmctl volume adopt shop_data $target"
 check "the former node is removed" ask node rm --force "$old_id"

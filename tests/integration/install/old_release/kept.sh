@@ -41,7 +41,7 @@ volumes: { before: {}, after: {} }
 YML
 	check "a project with a volume is deployed" up_left before
 	check "it gets data" laptop exec left_app sh -c 'echo behind >/data/row'
-	check "a deploy leaves that behind" output_matches "volume carry left_before" up_left after
+	check "a deploy leaves that behind" output_matches "carry left_before" up_left after
 
 	check "a target keeps the cluster" \
 		ctl n1 backup-target create vault "$work_dir/vault" --password-file passphrase --node n1 --keep-cluster
@@ -87,7 +87,7 @@ check_kept_with_new_swarmctl() {
 	kept_row=old kept_version=one
 	check "both are back" kept_is_current
 
-	check "the data that was left behind is carried" laptop volume carry left_before
+	check "the data that was left behind is carried" laptop volume carry --yes left_before
 	check "its service has it" within 60 output_is behind laptop exec left_app cat /data/row
 }
 
