@@ -103,6 +103,7 @@ static int expand_variables(struct parser *parser, const char *start, const char
 	const struct interpolate_env env = {.getenv = dotenv_lookup,
 					    .arg = parser,
 					    .unset_names = &unset_names,
+					    .uses = parser->env->uses,
 					    .compose_rules = compose_rules,
 					    .refuse_stray_dollars = !compose_rules};
 	struct sw_error ignored;

@@ -55,6 +55,26 @@ static void record_unset(struct interpolation *state, const char *name, size_t n
 		*state->env->unset_names = sw_strv_add(*state->env->unset_names, name_copy);
 }
 
+void interpolate_uses_fini(struct interpolate_uses *uses)
+{
+	sw_strv_free(uses->filled);
+	sw_strv_free(uses->empty);
+}
+
+static void record_outcome(struct interpolation *state, const char *name, bool gave_text)
+{
+	struct interpolate_uses *uses = state->env->uses;
+
+	if (uses == NULL || state->in_unused_word)
+		return;
+	sw_autofree char *name_copy = sw_strndup(name, name_length(name));
+	bool has_value = !sw_is_empty(state->env->getenv(state->env->arg, name_copy));
+	char ***list = has_value ? &uses->filled : &uses->empty;
+
+	if ((has_value || !gave_text) && !sw_strv_has(*list, name_copy))
+		*list = sw_strv_add(*list, name_copy);
+}
+
 /* The variable's name is followed by its operator and word, if any, which reach up to `end`. */
 static void report_use(const struct interpolate_env *env, const char *name, const char *end)
 {
@@ -108,7 +128,7 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 {
 	const char *dollar_sign = *cursor, *name, *value;
 	bool has_brace = (*cursor)[1] == '{';
-	size_t name_len;
+	size_t name_len, len_before = out->len;
 
 	name = *cursor + 1 + has_brace;
 	name_len = name_length(name);
@@ -120,6 +140,7 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 		if (value == NULL && !state->in_unused_word)
 			record_unset(state, name, name_len);
 		sw_buf_add_str(out, value ? value : "");
+		record_outcome(state, name, /* gave_text */ out->len > len_before);
 		report_use(state->env, name, *cursor);
 		*cursor += has_brace;
 		return 0;
@@ -132,6 +153,7 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 	state->depth--;
 	if (rc != 0)
 		return rc;
+	record_outcome(state, name, /* gave_text */ out->len > len_before);
 	report_use(state->env, name, *cursor);
 	++*cursor;
 	return 0;

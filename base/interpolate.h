@@ -11,6 +11,13 @@
 
 #include <stdbool.h>
 
+/** The variables on which a result depends. Each list has a name only once. */
+struct interpolate_uses {
+	char **filled; /* these have a value */
+	char **empty;  /* these have none, and no default has taken their place */
+};
+void interpolate_uses_fini(struct interpolate_uses *uses);
+
 struct interpolate_env {
 	const char *(*getenv)(void *arg, const char *name); /* returns NULL if it is not set */
 	void *arg;
@@ -24,6 +31,7 @@ struct interpolate_env {
 	bool refuse_stray_dollars; /* fail if a $ starts no variable */
 	/* If set, this is told of each use. `op` is '-', '?', '+' or 0, and `word` is as written. */
 	void (*on_variable)(void *arg, const char *name, char op, const char *word);
+	struct interpolate_uses *uses; /* if set, this is added to */
 };
 
 /**

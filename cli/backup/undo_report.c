@@ -12,6 +12,7 @@
 #include "cli/output/terminal.h"
 #include "cli/output/two_sets.h"
 #include "proto/data/volume_group.h"
+#include "proto/deploy/missing_parts.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>
@@ -130,13 +131,26 @@ static void drop_risks_of_returning_data(const Pb__StackUndoReply *plan, Pb__Ris
 	report->n_risks = n_left;
 }
 
+/* The heading has said more than those, except about what the undo does not take back. */
+static void drop_notes_of_rollback(Pb__StackApplyReply *deploy)
+{
+	size_t n_left = 0;
+
+	for (size_t i = 0; i < deploy->n_notes; i++) {
+		if (sw_skip_prefix(deploy->notes[i], PHRASE_KEEPING) != NULL)
+			deploy->notes[n_left++] = deploy->notes[i];
+		else
+			free(deploy->notes[i]);
+	}
+	deploy->n_notes = n_left;
+}
+
 static void print_release(const struct undo *u, Pb__StackApplyReply *deploy)
 {
 	if (deploy->risk_report != NULL)
 		drop_risks_of_returning_data(u->plan, deploy->risk_report);
 	kept_release_drop_remedies(deploy->risk_report);
-	while (deploy->n_notes > 0) /* they are a rollback's, and the heading has said more */
-		free(deploy->notes[--deploy->n_notes]);
+	drop_notes_of_rollback(deploy);
 	plan_print(u->out, deploy, (struct plan_style){.source = "that release"});
 	for (size_t i = 0; i < u->plan->n_later; i++) {
 		const Pb__StackGeneration *g = u->plan->later[i];

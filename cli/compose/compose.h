@@ -137,6 +137,7 @@ struct compose_result {
 	char **container_names;      /* KEY=NAME for each service that has a `container_name` */
 	Pb__ImageLine **image_lines; /* of the services whose `image` has a variable */
 	size_t n_image_lines;
+	Pb__VariableUse *variable_uses; /* of the selected services; NULL if they use none */
 	char **active_volumes;   /* those of them that a service of an active profile mounts */
 	char **inactive_volumes; /* those of them that any other service mounts */
 	char **service_volumes;  /* KEY=FULL_NAME for each of them that the service KEY mounts */
@@ -188,6 +189,8 @@ char **compose_peek_variables(const struct compose_options *options);
 const char *compose_find_value(char *const *pairs, const char *name);
 /** Looks a name up in compose_result.variables, and then in the shell's variables. */
 const char *compose_get_variable(char *const *variables, const char *name);
+/** Whether a file of this name in the project's directory is loaded without being named. */
+bool compose_is_default_override(const char *name);
 /** Whether Compose takes a variable's value, which may be NULL, for a yes. */
 bool compose_value_is_on(const char *value);
 /** Under Compose's rules: whether the files define the service, in any profile. */

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/load.h"
+#include "proto/container/variable_use.h"
 
 #include <ctype.h>
 
@@ -88,14 +89,26 @@ static int parse_raw(struct env_reader *r, char *text, struct dotenv_position *e
 
 /* ---- the service's environment ---- */
 
-static void read_env_file(struct env_reader *r, const struct yaml_node *item,
+static void note_optional_file(struct env_reader *r, struct yaml_node *item, const char *file,
+			       bool exists)
+{
+	sw_autofree char *name = sw_asprintf(OPTIONAL_FILE_PREFIX "%s", file);
+
+	yaml_add_variable(r->loader->pool, item, name, exists);
+}
+
+static void read_env_file(struct env_reader *r, struct yaml_node *item,
 			  const struct compose_path *path)
 {
 	const char *file = item->kind == YAML_SCALAR ? item->text : yaml_get_text(item, "path"),
 		   *required_text = yaml_get_text(item, "required");
 	const char *format = yaml_get_text(item, "format");
-	const struct interpolate_env env = {
-		.getenv = env_lookup, .arg = r, .compose_rules = r->loader->options->compose_rules};
+	bool is_optional = required_text && sw_streq(required_text, "false");
+	sw_auto(interpolate_uses) struct interpolate_uses uses = {0};
+	const struct interpolate_env env = {.getenv = env_lookup,
+					    .arg = r,
+					    .compose_rules = r->loader->options->compose_rules,
+					    .uses = &uses};
 	sw_autofree char *absolute_path = NULL, *text = NULL;
 	struct dotenv_position error_pos = {0};
 	struct sw_error err = {0};
@@ -107,7 +120,9 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	r->scope = scope_of_yaml_node(r->loader, item);
 	absolute_path = scope_resolve_path(r->scope, file);
 	rc = loader_read_text(r->loader, absolute_path, ENV_FILE_BYTES_MAX, &text, &len, &err);
-	if (rc == SW_ENOTFOUND && required_text && sw_streq(required_text, "false"))
+	if (is_optional)
+		note_optional_file(r, item, file, /* exists */ rc != SW_ENOTFOUND);
+	if (rc == SW_ENOTFOUND && is_optional)
 		return;
 	if (rc == SW_ENOTFOUND && r->loader->options->compose_rules)
 		sw_fail(&err, rc, "%s file %s not found", item->kind == YAML_MAP ? "env" : "label",
@@ -117,11 +132,22 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 			     ? parse_raw(r, text, &error_pos, &err)
 			     : scope_parse_env_file(r->scope, absolute_path, text, &env,
 						    &r->file_variables, &error_pos, &err);
+	yaml_add_variables(r->loader->pool, item, &uses);
 	if (rc && error_pos.line)
 		diag_report(r->loader->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file,
 			    error_pos.line, error_pos.col, err.msg);
 	else if (rc)
 		diag_report(r->loader->diag, DIAG_ERROR, item, path, "%s", err.msg);
+}
+
+static struct yaml_node *new_value(struct yaml_pool *pool, const char *name, const char *value,
+				   const struct yaml_node *origin)
+{
+	struct yaml_node *n = yaml_new_string(pool, value, origin);
+
+	n->variables = NULL; /* the value takes the place of whatever those gave */
+	yaml_add_variable(pool, n, name, /* is_filled */ *value != 0);
+	return n;
 }
 
 /*
@@ -133,12 +159,19 @@ static struct yaml_node *resolve_value(const struct env_reader *r, const struct 
 {
 	bool has_no_value = yaml_is_null(pair->value) ||
 			    (r->loader->uses_stack_deploy_rules && *pair->value->text == 0);
-	const char *value = NULL;
+	struct yaml_pool *pool = r->loader->pool;
+	const char *name = pair->key->text;
 
 	/* `adopt` writes an empty value as the key "NAME=", which getenv may take for NAME. */
-	if (has_no_value && strchr(pair->key->text, '=') == NULL)
-		value = scope_get_var(scope_of_yaml_node(r->loader, pair->value), pair->key->text);
-	return value ? yaml_new_string(r->loader->pool, value, pair->value) : pair->value;
+	if (!has_no_value || strchr(name, '=') != NULL)
+		return pair->value;
+	const char *value = scope_get_var(scope_of_yaml_node(r->loader, pair->value), name);
+
+	if (value != NULL)
+		return new_value(pool, name, value, pair->value);
+	if (pair->value->variables == NULL)
+		yaml_add_variable(pool, pair->value, name, /* is_filled */ false);
+	return pair->value;
 }
 
 void resolve_service_environment(struct compose_loader *l, struct yaml_node *service,
@@ -164,7 +197,8 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	}
 	for (size_t i = 0; i < r.file_variables.n_entries; i++)
 		sw_strmap_set(&all_variables, r.file_variables.entries[i].key,
-			      yaml_new_string(l->pool, r.file_variables.entries[i].value, files));
+			      new_value(l->pool, r.file_variables.entries[i].key,
+					r.file_variables.entries[i].value, files));
 	for (size_t i = 0; environment && !environment_is_reset && environment->kind == YAML_MAP &&
 			   i < environment->n_children;
 	     i++)

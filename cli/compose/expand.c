@@ -42,7 +42,11 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 		return copy;
 	/* interpolate() appends to env->unset_names. Warn only about the names that it adds. */
 	n_reported_names = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
-	if (interpolate(n->text, e->env, &text, &err)) {
+	sw_auto(interpolate_uses) struct interpolate_uses uses = {0};
+	struct interpolate_env env = *e->env;
+
+	env.uses = &uses;
+	if (interpolate(n->text, &env, &text, &err)) {
 		diag_report(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
 		return copy;
 	}
@@ -55,6 +59,7 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;
 	copy->written = n->text;
+	yaml_add_variables(e->pool, copy, &uses);
 	return copy;
 }
 

@@ -11,6 +11,11 @@ static const char *const override_names[] = {"compose.override.yml", "compose.ov
 					     "docker-compose.override.yml",
 					     "docker-compose.override.yaml", NULL};
 
+bool compose_is_default_override(const char *name)
+{
+	return sw_strv_has((char *const *)override_names, name);
+}
+
 static bool file_exists(struct compose_loader *l, const char *path)
 {
 	sw_autofree char *text = NULL;

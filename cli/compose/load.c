@@ -297,6 +297,8 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 	if (l->options->compose_rules)
 		loader_hash_services(l, root, ret);
 	if (!l->options->skip_stack_spec && l->stack_name) {
+		if (diag_error_count(l->diag) == 0)
+			ret->variable_uses = loader_list_variable_uses(l, root);
 		loader_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
 		loader_collect_object_positions(l, l->stack_name, root, ret);
@@ -472,6 +474,7 @@ void compose_result_fini(struct compose_result *r)
 	for (size_t i = 0; i < r->n_image_lines; i++)
 		msg_free(&r->image_lines[i]->base);
 	free(r->image_lines);
+	msg_cleanup(&r->variable_uses);
 	sw_strv_free(r->active_volumes);
 	sw_strv_free(r->inactive_volumes);
 	sw_strv_free(r->service_volumes);

@@ -143,6 +143,9 @@ bool loader_selects_service(const struct compose_loader *l, const char *key);
 /** Sets ret->hashes. Call it before loader_collect_builds, which changes the tree. */
 void loader_hash_services(struct compose_loader *l, const struct yaml_node *root,
 			  struct compose_result *ret);
+/** Returns compose_result.variable_uses. Call it before loader_collect_builds too. */
+Pb__VariableUse *loader_list_variable_uses(const struct compose_loader *l,
+					   const struct yaml_node *root);
 /** Fills in the lists of names in `ret`, and drops the unselected services from its spec. */
 void loader_describe_project(struct compose_loader *l, const struct yaml_node *root,
 			     struct compose_result *ret);

@@ -1,5 +1,6 @@
 #include "cli/compose/yaml.h"
 
+#include "base/interpolate.h"
 #include "base/mem.h"
 #include "base/str.h"
 
@@ -74,8 +75,27 @@ struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind, const struc
 		n->end_line = origin->end_line;
 		n->end_col = origin->end_col;
 		n->source_index = origin->source_index;
+		n->variables = origin->variables;
 	}
 	return n;
+}
+
+void yaml_add_variable(struct yaml_pool *p, struct yaml_node *n, const char *name, bool is_filled)
+{
+	struct yaml_variable *v = yaml_pool_alloc(p, sizeof *v);
+
+	*v = (struct yaml_variable){n->variables, yaml_pool_strndup(p, name, strlen(name)),
+				    is_filled};
+	n->variables = v;
+}
+
+void yaml_add_variables(struct yaml_pool *p, struct yaml_node *n,
+			const struct interpolate_uses *uses)
+{
+	for (char **name = uses->filled; name != NULL && *name != NULL; name++)
+		yaml_add_variable(p, n, *name, /* is_filled */ true);
+	for (char **name = uses->empty; name != NULL && *name != NULL; name++)
+		yaml_add_variable(p, n, *name, /* is_filled */ false);
 }
 
 struct yaml_node *yaml_new_string(struct yaml_pool *p, const char *text,

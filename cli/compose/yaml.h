@@ -36,6 +36,13 @@ struct yaml_pair {
 	struct yaml_node *value;
 };
 
+/** A variable from which a node has its content. Nodes share such lists, so they never change. */
+struct yaml_variable {
+	const struct yaml_variable *next;
+	const char *name;
+	bool is_filled; /* otherwise it has left an empty string */
+};
+
 struct yaml_node {
 	enum yaml_kind kind;
 	uint16_t file;              /* the source file's number, from diag_add_source */
@@ -60,6 +67,7 @@ struct yaml_node {
 	struct yaml_pair *pairs;  /* mapping: its pairs */
 	size_t n_children;        /* length of `items` or `pairs` */
 	size_t cap;               /* capacity of `items` or `pairs` */
+	const struct yaml_variable *variables; /* a node that is made from this one has them too */
 };
 
 /** Reads the documents of a YAML stream one by one. */
@@ -82,6 +90,10 @@ struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind,
 			   const struct yaml_node *origin);
 struct yaml_node *yaml_new_string(struct yaml_pool *p, const char *text,
 				  const struct yaml_node *origin);
+void yaml_add_variable(struct yaml_pool *p, struct yaml_node *n, const char *name, bool is_filled);
+struct interpolate_uses;
+void yaml_add_variables(struct yaml_pool *p, struct yaml_node *n,
+			const struct interpolate_uses *uses);
 void yaml_append_item(struct yaml_pool *p, struct yaml_node *seq, struct yaml_node *item);
 /** Adds a pair without checking whether the key already exists. */
 void yaml_append_pair(struct yaml_pool *p, struct yaml_node *map, struct yaml_node *key,

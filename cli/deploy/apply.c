@@ -30,6 +30,15 @@ static void ask_for_obstacles(const struct deploy *d, Pb__RiskTerms *terms)
 			   d->refused_images.entries[i].key, d->refused_images.entries[i].value);
 }
 
+static void describe_files(const struct deploy *d, Pb__RiskTerms *terms)
+{
+	risk_terms_add_files(terms, d->project);
+	if (!d->intent->has_no_directory)
+		risk_terms_add_present_files(terms, d->project, &d->facts);
+	risk_terms_add_variables(terms, d->project);
+	risk_terms_add_image_lines(terms, d->project);
+}
+
 struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *request)
 {
 	const struct facts *facts = &d->facts;
@@ -41,9 +50,7 @@ struct review deploy_begin_review(const struct deploy *d, ProtobufCMessage *requ
 	else
 		risk_terms_add_pairs(terms, d->intent->carries, d->project, facts);
 	if (d->project != NULL)
-		risk_terms_add_files(terms, d->project);
-	if (d->project != NULL)
-		risk_terms_add_image_lines(terms, d->project);
+		describe_files(d, terms);
 	if (d->one_off != NULL)
 		terms->one_off = msg_clone_of(Pb__ServiceSpec, d->one_off);
 	if (former != NULL)
@@ -142,8 +149,6 @@ int deploy_apply(struct deploy *d, struct sw_error *err)
 		return err->code;
 	sw_auto(review) struct review review = deploy_begin_review(d, &request.message.base);
 
-	if (d->files != NULL)
-		project_warn_of_running_former(d->files, review.terms);
 	if (make_prior_changes(d, &review, err) != 0)
 		return err->code;
 	int rc = d->intent->is_dry_run ? review_plan(&review, &d->reply, err)
@@ -156,6 +161,6 @@ int deploy_apply(struct deploy *d, struct sw_error *err)
 	}
 	add_merge_remarks(d->reply, request.merged);
 	if (d->files != NULL)
-		project_warn_of_removed_former(d->files, review.terms, d->reply->risk_report);
+		project_warn_of_former(d->files, review.terms, d->reply->risk_report);
 	return 0;
 }

@@ -1,5 +1,6 @@
 #include "cli/deploy/risk_terms.h"
 
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
@@ -158,7 +159,71 @@ void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *pro
 	}
 }
 
+static bool has_file(char *const *files, size_t n, const char *name)
+{
+	for (size_t i = 0; i < n; i++)
+		if (sw_streq(files[i], name))
+			return true;
+	return false;
+}
+
+static bool is_outside_project(const char *name)
+{
+	return *name == '/' || sw_skip_prefix(name, "../") != NULL;
+}
+
+/* A script may generate a file under another name each time, and leave the earlier ones lying. */
+static bool has_new_outside_file(const Pb__RiskTerms *terms, const Pb__Stack *stack)
+{
+	for (size_t i = 0; i < terms->n_files; i++)
+		if (is_outside_project(terms->files[i]) &&
+		    !has_file(stack->files, stack->n_files, terms->files[i]))
+			return true;
+	return false;
+}
+
+static bool was_deployed_from_here(const struct facts *facts, const char *path)
+{
+	const Pb__Project *record = facts->project != NULL ? facts->project->project : NULL;
+	const Pb__ProjectIdentity *known = record != NULL ? record->identity : NULL;
+
+	for (size_t i = 0; known != NULL && i < known->n_checkouts; i++) {
+		sw_autostrv char **paths = sw_strv_split(known->checkouts[i]->config_files, ',');
+
+		if (sw_strv_has(paths, path))
+			return true;
+	}
+	return false;
+}
+
+void risk_terms_add_present_files(Pb__RiskTerms *terms, const struct compose_result *project,
+				  const struct facts *facts)
+{
+	const Pb__Stack *stack = facts->stack;
+
+	for (size_t i = 0; stack != NULL && terms->n_files > 0 && i < stack->n_files; i++) {
+		const char *name = stack->files[i];
+
+		if (has_file(terms->files, terms->n_files, name) ||
+		    (is_outside_project(name) && has_new_outside_file(terms, stack)))
+			continue;
+		sw_autofree char *path = sw_path_resolve(project->project_dir, name);
+		/* Nobody forgets a file that is loaded by default. CI names its files to do without it. */
+		bool is_somebody_elses =
+			compose_is_default_override(name) && !was_deployed_from_here(facts, path);
+
+		if (!is_somebody_elses && sw_path_exists(path))
+			msg_add_str(&terms->present_files, &terms->n_present_files, name);
+	}
+}
+
 /* ---- services ---- */
+
+void risk_terms_add_variables(Pb__RiskTerms *terms, const struct compose_result *project)
+{
+	if (project->variable_uses != NULL)
+		terms->variables = msg_clone_of(Pb__VariableUse, project->variable_uses);
+}
 
 void risk_terms_add_image_lines(Pb__RiskTerms *terms, const struct compose_result *project)
 {

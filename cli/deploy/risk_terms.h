@@ -1,4 +1,4 @@
-/** What a deploy tells the leader about itself, so that its risks can be judged. Does no I/O. */
+/** What a deploy tells the leader about itself, so that its risks can be judged. */
 #pragma once
 
 #include "cli/client/facts.h"
@@ -18,6 +18,11 @@ void risk_terms_add_pairs(Pb__RiskTerms *terms, char *const *pairs,
 void risk_terms_add_agreed(Pb__RiskTerms *terms, const Pb__RiskTerms *earlier);
 /** Adds the names of the project's Compose files, as they are in any checkout of it. */
 void risk_terms_add_files(Pb__RiskTerms *terms, const struct compose_result *project);
+/** Then adds which of the deployed stack's other files are in this checkout. It looks at the disk. */
+void risk_terms_add_present_files(Pb__RiskTerms *terms, const struct compose_result *project,
+				  const struct facts *facts);
+/** Adds which variables the project's services use, and whether each has a value. */
+void risk_terms_add_variables(Pb__RiskTerms *terms, const struct compose_result *project);
 /** Adds how the project's `image` lines are written. */
 void risk_terms_add_image_lines(Pb__RiskTerms *terms, const struct compose_result *project);
 /** Returns RiskTerms.one_off for a task of the service. The caller frees the result. */

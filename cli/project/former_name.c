@@ -119,7 +119,14 @@ void former_name_find(struct sending *s)
 
 const char *project_get_former_stack(const struct sending *s)
 {
-	return s->former != NULL && !is_deployed(s, s->former->name) ? s->former->name : NULL;
+	if (s->former == NULL)
+		return NULL;
+	/* CI deploys previews with -p, from checkouts that it deletes afterward. */
+	bool has_new_name_by_accident = s->stack->is_named_after_directory &&
+					is_from_renamed_directory(s->former->identity, s->here);
+
+	return has_new_name_by_accident || !is_deployed(s, s->former->name) ? s->former->name
+									    : NULL;
 }
 
 /* ---- the warning ---- */
@@ -215,30 +222,28 @@ static void warn(const struct sending *s, const Pb__RiskTerms *terms, bool is_ru
 			sw_buf_addf(&options, "%s--carry %s=%s", options.len > 0 ? " " : "", old,
 				    new);
 	}
-	sw_autofree char *removal = sw_asprintf(
-		"run \"swarmctl stack rm %s\", which deletes no data, and then ", s->former->name);
+	/* The other stack may be production, and this one a preview, so its removal is never advised. */
+	sw_autofree char *advice =
+		is_running
+			? sw_asprintf("Unless you want a second copy, deploy with \"-p %s\"",
+				      s->former->name)
+			: sw_asprintf("To take that data along, deploy with \"%s\"",
+				      options.len > 0 ? sw_buf_str(&options) : "--carry OLD=NEW");
 
 	reporter_warn(s->out,
 		      "%s starts without the data of the %s stack %s, which seems to be the same "
-		      "project (%s). To take that data along, %sdeploy with \"%s\"",
+		      "project (%s). %s",
 		      s->stack->name, is_running ? "deployed" : "removed", s->former->name,
-		      sw_buf_str(&list), is_running ? removal : "",
-		      options.len > 0 ? sw_buf_str(&options) : "--carry OLD=NEW");
+		      sw_buf_str(&list), advice);
 }
 
-void project_warn_of_running_former(const struct sending *s, const Pb__RiskTerms *terms)
+void project_warn_of_former(const struct sending *s, const Pb__RiskTerms *terms,
+			    const Pb__RiskReport *report)
 {
-	if (s->former != NULL && is_deployed(s, s->former->name))
-		warn(s, terms, /* is_running */ true);
-}
-
-void project_warn_of_removed_former(const struct sending *s, const Pb__RiskTerms *terms,
-				    const Pb__RiskReport *report)
-{
-	if (project_get_former_stack(s) == NULL)
+	if (s->former == NULL)
 		return;
 	for (size_t i = 0; report != NULL && i < report->n_risks; i++)
 		if (report->risks[i]->kind == PB__RISK_KIND__RISK_HIDDEN_DATA)
 			return;
-	warn(s, terms, /* is_running */ false);
+	warn(s, terms, is_deployed(s, s->former->name));
 }

@@ -43,13 +43,14 @@ Pb__Project *project_get_record(const struct sending *s);
  * does there what --prune-files and --reset ask for.
  */
 int project_prepare_nodes(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
-/** Returns the removed stack that this project was under an earlier name, or NULL. */
+/**
+ * Returns the stack that this project was under an earlier name, or NULL. One that is still deployed
+ * counts only if the project's folder has been renamed, since a second copy may be meant otherwise.
+ */
 const char *project_get_former_stack(const struct sending *s);
-/** Warns if the project is still deployed under an earlier name. The managers see no risk in that. */
-void project_warn_of_running_former(const struct sending *s, const Pb__RiskTerms *terms);
-/** Warns of the former stack's data, unless the managers' report, which may be NULL, has done that. */
-void project_warn_of_removed_former(const struct sending *s, const Pb__RiskTerms *terms,
-				    const Pb__RiskReport *report);
+/** Warns of a former stack's data, unless the managers' report, which may be NULL, has done that. */
+void project_warn_of_former(const struct sending *s, const Pb__RiskTerms *terms,
+			    const Pb__RiskReport *report);
 void project_free(struct sending *s);
 
 /** The name under which a Project records the source at `path`. The caller frees it. */

@@ -259,14 +259,18 @@ void ctl_put_volume_policies(const struct store_tx *tx, const Pb__StackSpec *spe
 			     Pb__Stack *stack);
 bool ctl_same_volume_policies(const Pb__Stack *a, const Pb__Stack *b);
 bool ctl_service_mounts(const Pb__ServiceSpec *s, const char *source);
+/** Whether that source of the indexed spec is mounted, and can have a backup or a standby. */
+bool ctl_source_can_have_policy(const struct sw_strmap *sources, const char *source);
+struct data_review;
 /**
- * Refuses two different x-backup keys in one group. Warns of data that a key leaves out, and of backups
- * and standbys that end, and adds a phrase for each of those to `endings`, a string vector. `tx` must
- * have the spec's services.
+ * Refuses two different x-backup keys in one group. Warns of data that a key leaves out, and adds a
+ * risk for backups and standbys that end. The review's transaction must have the spec's services.
  */
-int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
-			       Pb__StackApplyReply *reply, char ***endings,
+int ctl_review_volume_policies(struct data_review *review, const Pb__StackSpec *spec,
+			       uint64_t stack_id, Pb__StackApplyReply *reply,
 			       struct sw_error *err) SW_MUST_CHECK;
+/** Adds those risks for a change to the mounts of one service, which the transaction has. */
+void ctl_review_service_protection(struct data_review *review, const Pb__Service *s);
 /** The part of that for synchronous standbys (sync_review.c). `old` is NULL for a new stack. */
 int ctl_review_sync_disks(struct store_tx *tx, const Pb__StackSpec *spec, const Pb__Stack *old,
 			  const Pb__Stack *stack, Pb__StackApplyReply *reply,

@@ -10,7 +10,6 @@
 #include "manager/certs/requests.h"
 #include "manager/control/backup/deploy_backup.h"
 #include "manager/control/backup/kept.h"
-#include "manager/control/backup/lasting_retention.h"
 #include "manager/control/backup/releases.h"
 #include "manager/control/container/secret_variables.h"
 #include "manager/control/container/service_action.h"
@@ -25,6 +24,7 @@
 #include "manager/control/deploy/stack_checks.h"
 #include "manager/control/deploy/stack_merge.h"
 #include "manager/control/deploy/stack_objects.h"
+#include "manager/control/deploy/way_back.h"
 #include "manager/control/image/image_tags.h"
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/control/plan.h"
@@ -76,6 +76,7 @@ static void warn_about_services(struct deployment *d)
 
 	review_record_losses(&d->review);
 	review_add_warnings(&d->review, ids, n);
+	route_risks_add(&d->review);
 	route_warnings_add(d->control, d->tx, ids, n, &d->reply->warnings, &d->reply->n_warnings);
 	secret_variables_add_warnings(d->control, d->tx, &d->reply->warnings,
 				      &d->reply->n_warnings);
@@ -195,7 +196,7 @@ static int make_changes(struct deployment *d, struct sw_error *err)
 		return err->code;
 	if (ctl_check_volume_policies(d->control, d->spec, err) != 0 || check_grants(d, err) != 0)
 		return err->code;
-	return ctl_review_volume_policies(d->tx, d->spec, d->stack_id, d->reply, &d->endings, err);
+	return ctl_review_volume_policies(&d->review, d->spec, d->stack_id, d->reply, err);
 }
 
 /* Adds what follows from the changes: warnings, the new generation, and starts. */
@@ -326,18 +327,6 @@ static bool is_commit_or_empty(const char *text)
 			      (text[n_digits] == 0 || sw_streq(text + n_digits, "-dirty")));
 }
 
-static void keep_retention(const struct store_tx *tx, Pb__StackSpec *earlier,
-			   Pb__StackApplyReply *reply)
-{
-	if (retention_carry_back(tx, earlier))
-		msg_add_str(&reply->notes, &reply->n_notes,
-			    "The larger of each \"keep\" stays in force, so that no later backup "
-			    "is removed");
-	if (deploy_backup_keep_key(store_tx_get_store(tx), earlier))
-		msg_add_str(&reply->notes, &reply->n_notes,
-			    "The \"before: deploy\" of x-swarm-backup stays in force");
-}
-
 static int deploy(struct control *c, struct store_tx *tx, const Pb__StackApplyRequest *r,
 		  bool is_release, Pb__StackApplyReply *reply, struct sw_error *err)
 {
@@ -356,7 +345,7 @@ static int deploy(struct control *c, struct store_tx *tx, const Pb__StackApplyRe
 	int rc = 0;
 
 	if (is_release)
-		keep_retention(tx, request.spec, reply);
+		way_back_keep_protections(tx, request.spec, /* keep_before_ms */ 0, reply);
 	else
 		rc = old_client_complete_deploy(c->env.store, &request, err);
 	if (rc == 0 && !is_release)
@@ -406,7 +395,7 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 			    (unsigned long long)target->generation));
 	if (r->undoes != 0)
 		release_take_files_before(c->env.store, r->undoes, spec);
-	keep_retention(tx, spec, result);
+	way_back_keep_protections(tx, spec, target->created_ms, result);
 	kept_note_rollback(c->env.store, target, result);
 	rc = apply_or_plan(c, tx,
 			   &(Pb__StackApplyRequest){.spec = spec,

@@ -30,20 +30,6 @@ void review_forget_places(struct data_review *r);
 
 /* ---- review.c ---- */
 
-struct risk {
-	Pb__RiskKind kind;
-	const char *service; /* "" if it is about the stack */
-	const char *data;    /* "" if it is about none */
-	uint64_t node_id;    /* of the data */
-	char *owned_text;
-	char *owned_advice;      /* NULL if the data can be carried */
-	bool can_carry;          /* it can, although the advice has a reservation */
-	bool is_guess;           /* as in Pb__Risk */
-	Pb__TwoSets *owned_sets; /* or NULL */
-};
-/** Ignores a risk that has the kind, service, data and node of an earlier one. */
-void review_add_risk(struct data_review *r, struct risk risk);
-void review_warn(struct data_review *r, char *owned_text);
 /** Returns the node's name for a message. */
 const char *review_node_name(const struct store *s, uint64_t node_id);
 /** Whether the files have a service of that name, which the deploy leaves out. */
@@ -61,6 +47,21 @@ bool review_shares_its_data(const struct data_review *r, const Pb__Service *s);
 /** Returns the advice to mark the mount as shared, as a phrase. The caller frees it. */
 char *review_describe_shared_mark(const struct data_review *r, const Pb__Service *s,
 				  const char *target);
+
+/* ---- missing_files.c ---- */
+
+/** Returns "a, b and c", or the first few of many. The caller frees the result. */
+char *review_join_names(char *const *items);
+/** For the `node_id` of a risk that is about names, so that a yes covers no other ones. */
+uint64_t review_hash_names(char *const *items);
+
+/* ---- lost_variables.c ---- */
+
+/** `old` is NULL for a new stack. */
+void lost_variables_find(struct data_review *r, const Pb__Stack *old);
+/** Returns the next Stack.variables, which the caller frees. Both that and `old` may be NULL. */
+Pb__VariableUse *lost_variables_make_record(const struct data_review *r,
+					    const Pb__VariableUse *old);
 
 /* ---- image_lines.c ---- */
 
@@ -92,6 +93,7 @@ void second_writers_find(struct data_review *r);
 void overlaps_find(struct data_review *r);
 void loose_data_find(struct data_review *r);
 void discarded_data_find(struct data_review *r);
+void former_stacks_find(struct data_review *r);
 void newer_backups_find(struct data_review *r);
 /** For data that stays with a service: judges what the service's next image will make of it. */
 void image_change_judge(struct data_review *r, const Pb__DataPlace *was, const Pb__VolumeCopy *c,

@@ -17,8 +17,7 @@ static bool is_listed(char *const *names, size_t n, const char *name)
 	return false;
 }
 
-/* Returns "a, b and c". */
-static char *join(char *const *items)
+char *review_join_names(char *const *items)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX_BYTES);
 	size_t n = sw_strv_len(items);
@@ -33,31 +32,38 @@ static char *join(char *const *items)
 	return sw_buf_take(&text);
 }
 
-void review_compare_files(struct data_review *r, const Pb__Stack *old, char *const *endings)
+uint64_t review_hash_names(char *const *items)
 {
-	const Pb__RiskTerms *t = r->terms;
-	sw_autostrv char **missing = NULL;
+	uint64_t sum = 0;
 
-	/* Files without names, such as standard input, may well have the content of the earlier ones. */
-	if (old == NULL || t == NULL || t->n_files == 0)
-		return;
+	for (; items != NULL && *items != NULL; items++)
+		sum += sw_hash_str(*items);
+	return sum;
+}
+
+/* A file that this checkout lacks may be another person's own, or have been deleted. */
+static char **list_forgotten_files(const Pb__RiskTerms *t, const Pb__Stack *old, bool ends_routes)
+{
+	char **files = NULL;
+
 	for (size_t i = 0; i < old->n_files; i++)
-		if (!is_listed(t->files, t->n_files, old->files[i]))
-			missing = sw_strv_add(missing, old->files[i]);
-	if (missing == NULL)
-		return;
-	/* The key may have been in one of those files, so it has not been withdrawn. */
-	for (size_t i = 0; old->refuses_risks && missing[i] != NULL; i++)
-		msg_add_str(&r->report->refusing_files, &r->report->n_refusing_files, missing[i]);
-	if (endings == NULL)
-		return;
-	sw_autofree char *files = join(missing), *ended = join(endings);
-	/* With another list of endings, this is another risk. */
-	sw_autofree char *subject = sw_asprintf("%s %s", files, ended);
-	struct risk risk = {PB__RISK_KIND__RISK_MISSING_FILE, "", "", sw_hash_str(subject)};
+		if (!is_listed(t->files, t->n_files, old->files[i]) &&
+		    (ends_routes || is_listed(t->present_files, t->n_present_files, old->files[i])))
+			files = sw_strv_add(files, old->files[i]);
+	return files;
+}
 
-	risk.owned_text = sw_asprintf("this deploy lacks %s, which the last one had, and ends %s",
-				      files, ended);
+static void add_risk(struct data_review *r, char *const *forgotten, char *const *ended_routes)
+{
+	sw_autofree char *files = review_join_names(forgotten);
+	sw_autofree char *routes = review_join_names(ended_routes);
+	sw_autofree char *ending = sw_asprintf(", and ends the route%s %s",
+					       sw_strv_len(ended_routes) > 1 ? "s" : "", routes);
+	struct risk risk = {PB__RISK_KIND__RISK_MISSING_FILE, "", "",
+			    review_hash_names(forgotten) + review_hash_names(ended_routes)};
+
+	risk.owned_text = sw_asprintf("this deploy lacks %s, which the last one had%s", files,
+				      ended_routes != NULL ? ending : "");
 	risk.owned_advice =
 		sw_strdup("to keep that, name all of the project's files with -f (for a "
 			  "stack, -c), or in COMPOSE_FILE");
@@ -66,17 +72,17 @@ void review_compare_files(struct data_review *r, const Pb__Stack *old, char *con
 
 /* ---- the record ---- */
 
-/** What a stack, and each of its generations, remembers of a deploy's files. It borrows the names. */
-struct guards {
+/** What a stack, and each of its generations, remembers of a deploy's input. It borrows all. */
+struct input {
 	char *const *files;
 	size_t n_files;
-	bool refuses_risks;
+	const Pb__VariableUse *variables; /* may be NULL */
 };
 
-#define GUARDS_OF(message) \
-	((struct guards){(message)->files, (message)->n_files, (message)->refuses_risks})
+#define INPUT_OF(message) \
+	((struct input){(message)->files, (message)->n_files, (message)->variables})
 
-static bool has_all_files(struct guards whole, struct guards part)
+static bool has_all_files(struct input whole, struct input part)
 {
 	for (size_t i = 0; i < part.n_files; i++)
 		if (!is_listed(whole.files, whole.n_files, part.files[i]))
@@ -84,33 +90,24 @@ static bool has_all_files(struct guards whole, struct guards part)
 	return true;
 }
 
-static bool are_equal(struct guards a, struct guards b)
+static bool are_equal(struct input a, struct input b)
 {
-	return a.refuses_risks == b.refuses_risks && has_all_files(a, b) && has_all_files(b, a);
+	if (!has_all_files(a, b) || !has_all_files(b, a))
+		return false;
+	if (a.variables == NULL || b.variables == NULL)
+		return a.variables == b.variables;
+	return msg_equal(&a.variables->base, &b.variables->base);
 }
 
-static void add_files(char ***files, size_t *n_files, struct guards from)
-{
-	for (size_t i = 0; i < from.n_files; i++)
-		if (!is_listed(*files, *n_files, from.files[i]))
-			msg_add_str(files, n_files, from.files[i]);
-}
-
-static void set_files(char ***files, size_t *n_files, struct guards from)
+static void set_input(char ***files, size_t *n_files, Pb__VariableUse **variables,
+		      struct input from)
 {
 	while (*n_files > 0)
 		free((*files)[--*n_files]);
-	add_files(files, n_files, from);
-}
-
-static void put_in_stack(struct store_tx *tx, const Pb__Stack *now, struct guards guards)
-{
-	if (are_equal(GUARDS_OF(now), guards))
-		return;
-	Pb__Stack *stack = store_tx_edit(tx, PB__KIND__KIND_STACK, now->id);
-
-	set_files(&stack->files, &stack->n_files, guards);
-	stack->refuses_risks = guards.refuses_risks;
+	for (size_t i = 0; i < from.n_files; i++)
+		msg_add_str(files, n_files, from.files[i]);
+	msg_cleanup(variables);
+	*variables = from.variables != NULL ? msg_clone(&from.variables->base) : NULL;
 }
 
 static const Pb__StackGeneration *find_current_generation(struct store_tx *tx,
@@ -132,58 +129,80 @@ static const Pb__StackGeneration *find_current_generation(struct store_tx *tx,
 	return NULL;
 }
 
-/* A deploy that changes only the files makes no generation, so the current one follows it. */
-static void copy_to_generation(struct store_tx *tx, uint64_t stack_id)
+/* A deploy that changes only its input makes no generation, so the current one follows it. */
+static void put_input(struct store_tx *tx, uint64_t stack_id, struct input input)
 {
 	const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, stack_id);
-	const Pb__StackGeneration *now = find_current_generation(tx, stack);
+	const Pb__StackGeneration *current = find_current_generation(tx, stack);
 
-	if (now == NULL || are_equal(GUARDS_OF(now), GUARDS_OF(stack)))
-		return;
-	Pb__StackGeneration *g = store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION, now->id);
+	if (!are_equal(INPUT_OF(stack), input)) {
+		Pb__Stack *edited = store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id);
 
-	set_files(&g->files, &g->n_files, GUARDS_OF(stack));
-	g->refuses_risks = stack->refuses_risks;
-}
-
-static bool stores_guards(const struct data_review *r)
-{
-	return store_has_feature(store_tx_get_store(r->tx), FEATURE_STORED_GUARDS);
-}
-
-static void record_terms(struct data_review *r, uint64_t stack_id, bool is_partial)
-{
-	const Pb__Stack *now = store_tx_get(r->tx, PB__KIND__KIND_STACK, stack_id);
-	struct guards new = GUARDS_OF(r->terms);
-	sw_automsg Pb__Stack *sum = msg_new(&pb__stack__descriptor);
-
-	new.refuses_risks = new.refuses_risks &&stores_guards(r);
-	if (!is_partial || has_all_files(new, GUARDS_OF(now))) {
-		put_in_stack(r->tx, now, new);
-		return;
+		set_input(&edited->files, &edited->n_files, &edited->variables, input);
 	}
-	add_files(&sum->files, &sum->n_files, GUARDS_OF(now));
-	add_files(&sum->files, &sum->n_files, new);
-	if (sum->n_files > FILES_MAX)
-		set_files(&sum->files, &sum->n_files, new);
-	sum->refuses_risks = now->refuses_risks || new.refuses_risks;
-	put_in_stack(r->tx, now, GUARDS_OF(sum));
+	if (!store_has_feature(store_tx_get_store(tx), FEATURE_STORED_GUARDS))
+		return;
+	if (current != NULL && !are_equal(INPUT_OF(current), input)) {
+		Pb__StackGeneration *g =
+			store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION, current->id);
+
+		set_input(&g->files, &g->n_files, &g->variables, input);
+	}
 }
 
-void review_record_files(struct data_review *r, uint64_t stack_id, bool is_partial)
+static char **add_files(char **list, char *const *files, size_t n, char *const *except)
 {
-	if (r->terms != NULL && r->terms->n_files > 0 && r->terms->n_files <= FILES_MAX)
-		record_terms(r, stack_id, is_partial);
-	if (stores_guards(r))
-		copy_to_generation(r->tx, stack_id);
+	for (size_t i = 0; i < n && sw_strv_len(list) < FILES_MAX; i++)
+		if (!sw_strv_has(list, files[i]) && !sw_strv_has(except, files[i]))
+			list = sw_strv_add(list, files[i]);
+	return list;
 }
 
-void review_restore_files(struct data_review *r, const Pb__StackGeneration *target)
+/*
+ * A deploy of some services leaves the others as their files made them, so those stay on record. A
+ * file that only a one-off task or an idle deploy had is nothing that later deploys could forget.
+ */
+static char **list_next_files(const struct data_review *r, const Pb__Stack *old,
+			      char *const *forgotten, bool has_changed)
 {
+	const Pb__RiskTerms *t = r->terms;
+	bool is_partial = r->unselected != NULL && r->unselected->n_entries > 0;
+	bool names_files = t != NULL && t->n_files > 0;
+	char **files = NULL;
+
+	if (old != NULL && (is_partial || !names_files))
+		files = add_files(files, old->files, old->n_files, forgotten);
+	if (names_files && (files == NULL || (has_changed && t->one_off == NULL)))
+		files = add_files(files, t->files, t->n_files, NULL);
+	return files;
+}
+
+void review_input(struct data_review *r, uint64_t stack_id, bool has_changed,
+		  char *const *ended_routes)
+{
+	const Pb__Stack *old = store_stack(store_tx_get_store(r->tx), stack_id);
+	/* Files without names, such as standard input, may well have the content of the earlier ones. */
+	bool can_compare = old != NULL && r->terms != NULL && r->terms->n_files > 0;
+	sw_autostrv char **forgotten = NULL;
+
+	if (can_compare && has_changed)
+		forgotten = list_forgotten_files(r->terms, old, ended_routes != NULL);
+	if (forgotten != NULL)
+		add_risk(r, forgotten, ended_routes);
+	lost_variables_find(r, old);
+	sw_autostrv char **files = list_next_files(r, old, forgotten, has_changed);
+	sw_automsg Pb__VariableUse *variables =
+		lost_variables_make_record(r, old != NULL ? old->variables : NULL);
+
+	put_input(r->tx, stack_id, (struct input){files, sw_strv_len(files), variables});
+}
+
+void review_restore_input(struct data_review *r, const Pb__StackGeneration *target)
+{
+	const Pb__Stack *old = store_stack(store_tx_get_store(r->tx), target->stack_id);
 	/* A generation of an older format has no list, and then the present one is the best guard. */
-	if (target->n_files > 0)
-		put_in_stack(r->tx, store_tx_get(r->tx, PB__KIND__KIND_STACK, target->stack_id),
-			     GUARDS_OF(target));
-	if (stores_guards(r))
-		copy_to_generation(r->tx, target->stack_id);
+	struct input input = target->n_files > 0 ? INPUT_OF(target) : INPUT_OF(old);
+
+	input.variables = target->variables;
+	put_input(r->tx, target->stack_id, input);
 }

@@ -25,11 +25,20 @@ int64_t review_find_end_of_down(const struct data_review *r)
 	return stack->is_incomplete ? stack->created_ms : -1;
 }
 
+static bool is_deployed(const struct data_review *r, const char *name)
+{
+	const Pb__Stack *stack = (const Pb__Stack *)store_find_by_name(store_tx_get_store(r->tx),
+								       PB__KIND__KIND_STACK, name);
+
+	return stack != NULL && !stack->removing;
+}
+
+/* A stack that is still deployed keeps its records. former_stacks.c judges that case. */
 static bool is_former_stack(const struct data_review *r, const char *stack)
 {
 	for (size_t i = 0; r->terms != NULL && i < r->terms->n_former_stacks; i++)
 		if (*stack != 0 && sw_streq(r->terms->former_stacks[i], stack))
-			return true;
+			return !is_deployed(r, stack);
 	return false;
 }
 

@@ -118,6 +118,18 @@ void review_add_risk(struct data_review *r, struct risk risk)
 	msg_cleanup(&risk.owned_sets);
 }
 
+void review_add_omission(struct data_review *r, struct risk risk)
+{
+	if (!r->goes_back) {
+		review_add_risk(r, risk);
+		return;
+	}
+	if (ordered_map_set(&r->risk_keys, ordered_map_id_key(key_of(&risk)), r) == NULL)
+		review_warn(r, sw_asprintf("%s; %s", risk.owned_text, risk.owned_advice));
+	free(risk.owned_text);
+	free(risk.owned_advice);
+}
+
 static bool is_accepted(const Pb__RiskTerms *terms, uint64_t key)
 {
 	for (size_t i = 0; i < terms->n_accepted; i++)
@@ -243,6 +255,7 @@ void review_compare(struct data_review *r)
 		return;
 	losses_find(r);
 	global_losses_find(r);
+	former_stacks_find(r);
 	empty_returns_find(r);
 	second_writers_find(r);
 	overlaps_find(r);
@@ -280,6 +293,7 @@ void review_one_off(struct data_review *r, const Pb__ServiceSpec *spec)
 	for (size_t i = 0; i < r->losses.n; i++)
 		loss_report_for_one_off(r, &r->losses.items[i]);
 	second_writers_find_for_one_off(r, &task);
+	former_stacks_find(r);
 	review_forget_places(r);
 	losses_fini(&r->losses);
 	r->losses = of_deploy;

@@ -26,6 +26,7 @@ struct data_review {
 	bool is_scoped;                     /* the caller may not learn of other projects' data */
 	bool offers_carry_data;             /* repeating the command with that option would help */
 	bool is_rollback;
+	bool goes_back;      /* it is a rollback of any kind, or returns to a saved release */
 	bool is_of_one_service; /* such a change can carry no data */
 	bool renews_volumes;    /* the command asks for empty anonymous volumes */
 	char ***warnings;
@@ -44,6 +45,26 @@ struct data_review {
 	size_t n_unlisted_risks;
 };
 void data_review_fini(struct data_review *r);
+
+struct risk {
+	Pb__RiskKind kind;
+	const char *service; /* "" if it is about the stack */
+	const char *data;    /* "" if it is about none */
+	uint64_t node_id;    /* of the data */
+	char *owned_text;
+	char *owned_advice;      /* NULL if the data can be carried */
+	bool can_carry;          /* it can, although the advice has a reservation */
+	bool is_guess;           /* as in Pb__Risk */
+	Pb__TwoSets *owned_sets; /* or NULL */
+};
+/** Ignores a risk that has the kind, service, data and node of an earlier one. */
+void review_add_risk(struct data_review *r, struct risk risk);
+void review_warn(struct data_review *r, char *owned_text);
+/**
+ * Adds the risk that a guard or a backup ends. A way back must not stop in an emergency, so it gets
+ * only a warning.
+ */
+void review_add_omission(struct data_review *r, struct risk risk);
 
 /** Checks the limits of the terms, and indexes their facts. Call this first. */
 int review_begin(struct data_review *r, struct sw_error *err) SW_MUST_CHECK;
@@ -67,15 +88,13 @@ void review_record_losses(struct data_review *r);
 /** Adds the warnings about these services, such as that their constraints exclude their data. */
 void review_add_warnings(struct data_review *r, const uint64_t *service_ids, size_t n_services);
 /**
- * Adds a risk if something ends while the terms lack one of the files that `old` had. Each of
- * `endings` is a phrase such as "the route shop.example". `old` may be NULL. The report also says if
- * the refusal of those files still applies.
+ * Adds the risks of the files and variables that the terms lack, and stores what they have for the
+ * next deploy. `has_changed` says whether the deploy changes the stack. `ended_routes` may be NULL.
  */
-void review_compare_files(struct data_review *r, const Pb__Stack *old, char *const *endings);
-/** Stores the terms' files and refusal for the next deploy. A partial deploy only adds to the record. */
-void review_record_files(struct data_review *r, uint64_t stack_id, bool is_partial);
-/** The same for a rollback, which returns to the record of its target. */
-void review_restore_files(struct data_review *r, const Pb__StackGeneration *target);
+void review_input(struct data_review *r, uint64_t stack_id, bool has_changed,
+		  char *const *ended_routes);
+/** Instead of that, a rollback returns to the record of its target. */
+void review_restore_input(struct data_review *r, const Pb__StackGeneration *target);
 /** Stores what later deploys need in order to judge the services that this one has left out. */
 void review_record_partial(struct data_review *r, uint64_t stack_id);
 /** Stores how the terms' `image` lines are written. */

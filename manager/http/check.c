@@ -299,50 +299,31 @@ static bool has_login(const Pb__ServiceSpec *spec)
 }
 
 /* Only then is it worth working out the new sites, which reads every service. */
-static bool may_touch_guards(const struct store_tx *tx)
+static bool may_have_logins(const struct store_tx *tx)
 {
-	struct store_iter it = {0};
-	const struct store_object *after;
-	uint64_t id;
+	struct service_iter it = {.only_changed = true};
 
-	while (store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it, &id, &after)) {
-		const Pb__Service *s = (const Pb__Service *)after;
-		bool may_get_login =
-			site_is_requested(s) &&
-			(has_login(s->spec) ||
-			 (s->spec->n_http == 0 && http_settings(cluster_after(tx))->labels));
+	for (const Pb__Service *s; (s = next_service(tx, &it)) != NULL;) {
+		bool uses_labels = s->spec->n_http == 0 && http_settings(cluster_after(tx))->labels;
 
-		if (may_get_login ||
-		    guard_warnings_apply_to(store_http_site(store_tx_get_store(tx), id)))
+		if (site_is_requested(s) && (has_login(s->spec) || uses_labels))
 			return true;
 	}
 	return false;
 }
 
-static void warn_about_guards(const struct store_tx *tx, char ***warnings, size_t *n_warnings)
+static void warn_about_logins(const struct store_tx *tx, char ***warnings, size_t *n_warnings)
 {
 	sw_auto(site_context) struct site_context context = {.tx = tx,
 							     .cluster = cluster_after(tx)};
-	sw_automsg Pb__HttpView *after = msg_new(&pb__http_view__descriptor); /* holds the sites */
 	struct service_iter all = {0}, changed = {.only_changed = true};
-	struct store_iter it = {0};
-	const struct store_object *unused;
-	uint64_t id;
 
 	for (const Pb__Service *s; (s = next_service(tx, &all)) != NULL;)
 		site_context_add(&context, s);
 	for (const Pb__Service *s; (s = next_service(tx, &changed)) != NULL;) {
-		Pb__HttpSite *site = site_new(&context, s->spec);
+		sw_automsg Pb__HttpSite *site = site_new(&context, s->spec);
 
 		guard_warnings_add_ports(tx, s->spec, site, warnings, n_warnings);
-		msg_add(&after->sites, &after->n_sites, site);
-	}
-	while (store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it, &id, &unused)) {
-		const Pb__HttpSite *before = store_http_site(store_tx_get_store(tx), id);
-
-		if (before != NULL)
-			guard_warnings_add_losses(before, after->sites, after->n_sites, warnings,
-						  n_warnings);
 	}
 }
 
@@ -354,8 +335,8 @@ void http_add_warnings(const struct store_tx *tx, const uint64_t *service_ids, s
 	sw_auto(claims) struct claims claims = {0};
 	struct service_iter it = {0};
 
-	if (may_touch_guards(tx))
-		warn_about_guards(tx, warnings, n_warnings);
+	if (may_have_logins(tx))
+		warn_about_logins(tx, warnings, n_warnings);
 	if (http_settings(context.cluster)->labels)
 		warn_about_leaving_traefik(tx, warnings, n_warnings);
 	for (size_t i = 0; i < n; i++) {

@@ -2,14 +2,13 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/http/guard_warnings.h"
+#include "manager/http/lost_guards.h"
 #include "manager/http/outcome.h"
 #include "manager/http/site.h"
 #include "proto/msg.h"
 
-enum { WARNINGS_MAX = 10 }; /* of each kind */
+enum { WARNINGS_MAX = 10 };
 
-/* The warnings of one kind. Closed routes have a list of their own, so as not to hide open ones. */
 struct findings {
 	char **texts;
 	bool has_more;
@@ -17,13 +16,12 @@ struct findings {
 
 struct survey {
 	struct site_context context;
-	struct findings opened, closed;
+	struct findings closed;
 };
 
 static void survey_fini(struct survey *survey)
 {
 	site_context_fini(&survey->context);
-	sw_strv_free(survey->opened.texts);
 	sw_strv_free(survey->closed.texts);
 }
 
@@ -59,8 +57,7 @@ static bool could_affect_others(const struct store_tx *tx, const Pb__Service *be
 	       (is_new_or_goes || !msg_equal(&before->spec->base, &after->spec->base));
 }
 
-/* Returns a changed service on which routes of others may depend, or NULL. */
-static const Pb__Service *find_cause(const struct store_tx *tx)
+const Pb__Service *side_effects_find_cause(const struct store_tx *tx)
 {
 	struct store_iter it = {0};
 
@@ -89,16 +86,9 @@ static void compare_rule(struct survey *survey, const Pb__HttpRule *old, Pb__Htt
 		service != NULL ? sw_asprintf("%s%s of service %s", old->host, old->path, service)
 				: sw_strdup("a route of another project");
 	/* A refusal may have another scheme than the rule that it replaces. */
-	const Pb__HttpRule *heir =
-		guard_warnings_find_heir(old, old->secure, &after, 1)
-			?: guard_warnings_find_heir(old, !old->secure, &after, 1);
+	const Pb__HttpRule *heir = lost_guards_find_heir(old, old->secure, &after, 1)
+					   ?: lost_guards_find_heir(old, !old->secure, &after, 1);
 
-	if (guard_warnings_is_lost(old, &after, 1))
-		note(&survey->opened,
-		     sw_asprintf("%s had its guard from a middleware that has now changed, so "
-				 "anybody can reach it: if you did not mean that, put the guard "
-				 "back and deploy again",
-				 route));
 	if (heir == NULL || !lets_visitors_pass(old))
 		return;
 	if (heir->action == PB__HTTP_ACTION__ACTION_REFUSE)
@@ -113,21 +103,19 @@ static void compare_rule(struct survey *survey, const Pb__HttpRule *old, Pb__Htt
 				 route, heir->auth->service));
 }
 
-static void report(const struct findings *findings, const char *verb, char ***warnings,
-		   size_t *n_warnings)
+static void report(const struct findings *findings, char ***warnings, size_t *n_warnings)
 {
 	for (char **text = findings->texts; text != NULL && *text != NULL; text++)
 		msg_add_str(warnings, n_warnings, *text);
 	if (findings->has_more)
-		msg_add(warnings, n_warnings,
-			sw_asprintf("more routes %s too: \"swarmctl http ls\" lists all routes",
-				    verb));
+		msg_add_str(warnings, n_warnings,
+			    "more routes close too: \"swarmctl http ls\" lists all routes");
 }
 
 void side_effects_add_warnings(const struct store_tx *tx, bool hides_neighbors, char ***warnings,
 			       size_t *n_warnings)
 {
-	const Pb__Service *cause = find_cause(tx);
+	const Pb__Service *cause = side_effects_find_cause(tx);
 
 	/* The rest reads every service, which an ordinary change must not cost. */
 	if (cause == NULL)
@@ -151,6 +139,5 @@ void side_effects_add_warnings(const struct store_tx *tx, bool hides_neighbors, 
 		for (size_t i = 0; i < before->n_rules; i++)
 			compare_rule(&survey, before->rules[i], after, name);
 	}
-	report(&survey.opened, "lose their guards", warnings, n_warnings);
-	report(&survey.closed, "close", warnings, n_warnings);
+	report(&survey.closed, warnings, n_warnings);
 }

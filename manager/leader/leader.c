@@ -9,6 +9,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
 #include "manager/data/left_behind.h"
+#include "manager/http/lasting_guards.h"
 #include "manager/http/sites.h"
 #include "manager/leader/address_owners.h"
 #include "manager/leader/claims.h"
@@ -508,6 +509,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	 */
 	more_work |= orch_run(l->orch, tx, &l->rand,
 			      l->has_backlog ? (l->max_changes + 1) / 2 : l->max_changes);
+	lasting_guards_follow_pass(tx);
 	left_behind_follow_pass(tx);
 	more_work |= sites_run(l->sites, tx, &l->rand, l->max_changes);
 	propagation_run(l->propagation, tx, mono_ms, l->max_changes);

@@ -9,3 +9,5 @@
 /** A note of a rollback that was accepted. Its tasks wait until a node has the files. */
 #define PHRASE_FILES_ARE_KEPT \
 	"Its files were sent before this cluster was restored, and are in a backup target"
+/** Begins each note about a guard, a backup or a standby that a rollback does not take back. */
+#define PHRASE_KEEPING "Keeping the present "

@@ -3,6 +3,7 @@
 /* Tests what the managers say about backups: what they leave out, when they end, and whose they are. */
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/review.h"
 #include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
@@ -73,13 +74,16 @@ static int apply_and_review(struct control *c, struct store_tx *tx, const Protob
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	sw_automsg Pb__StackApplyReply *review = new_stack_apply_reply();
-	sw_autostrv char **endings = NULL;
-	int rc = ctl_tx_for_stack_apply(c, tx, m, reply, err);
+	sw_auto(data_review) struct data_review risks = {
+		.tx = tx, .warnings = &review->warnings, .n_warnings = &review->n_warnings};
+	int rc = ctl_tx_for_stack_apply(c, tx, m, reply, err) ?: review_begin(&risks, err);
 
 	if (rc == 0)
-		rc = ctl_review_volume_policies(tx, ((const Pb__StackApplyRequest *)m)->spec,
+		rc = ctl_review_volume_policies(&risks, ((const Pb__StackApplyRequest *)m)->spec,
 						((Pb__StackApplyReply *)reply)->stack_id, review,
-						&endings, err);
+						err);
+	if (rc == 0)
+		(void)review_finish(&risks);
 	sw_buf_reset(&said);
 	for (size_t i = 0; i < review->n_warnings; i++)
 		sw_buf_addf(&said, "%s\n", review->warnings[i]);

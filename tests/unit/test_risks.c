@@ -387,13 +387,6 @@ static void a_route_that_ends_with_a_missing_file_is_a_risk(void **state)
 	assert_no_risk(plan(ONE_FILE, WEB("")));
 }
 
-static void so_is_a_standby_that_ends(void **state)
-{
-	(void)state;
-	apply(BOTH_FILES, DB("va") "volume_policies { source: va standby_every_ms: 60000 }");
-	assert_has(plan(ONE_FILE, DB("va")), "and ends the standby of va");
-}
-
 static void roll_back(void)
 {
 	call_with_terms(ctl_tx_for_stack_rollback, &pb__stack_rollback_request__descriptor,
@@ -417,7 +410,7 @@ static void a_partial_deploy_keeps_the_earlier_files_on_record(void **state)
 	(void)state;
 	apply(BOTH_FILES, ROUTED DB("va"));
 	deploy_with("unselected: shop_web", ONE_FILE " files: \"debug.yaml\"", "shop",
-		    ROUTED DB("va"));
+		    ROUTED SERVICE("shop_db", VOLUME_AT("va", "/data") "env: \"DEBUG=1\""));
 	assert_has(plan(ONE_FILE, WEB("") DB("va")), "this deploy lacks prod.yaml and debug.yaml");
 }
 
@@ -435,43 +428,6 @@ static void accepting_one_risk_accepts_no_other(void **state)
 	assert_true(last->risk_report->is_held);
 	apply(terms, WEB("") DB("va"));
 	assert_false(last->risk_report->is_held);
-}
-
-/* Returns the first of the files by whose absence the stored refusal applies, or "". */
-static const char *find_refusing_file(const char *files)
-{
-	plan(files, DB("vb") WEB(""));
-	return last->risk_report->n_refusing_files > 0 ? last->risk_report->refusing_files[0] : "";
-}
-
-static void a_refusal_outlasts_a_forgotten_file(void **state)
-{
-	(void)state;
-	set_format(FORMAT_VERSION(0, 6));
-	apply(BOTH_FILES " refuses_risks: true", DB("va") WEB(""));
-	assert_string_equal(find_refusing_file(ONE_FILE), "prod.yaml");
-	assert_string_equal(find_refusing_file(BOTH_FILES), "");
-	assert_string_equal(find_refusing_file(""), "");
-
-	deploy_with("unselected: shop_db", ONE_FILE, "shop", DB("va") WEB(""));
-	assert_string_equal(find_refusing_file(ONE_FILE), "prod.yaml");
-
-	apply(ONE_FILE, DB("va") ROUTED);
-	assert_string_equal(find_refusing_file(ONE_FILE), "");
-	roll_back();
-	assert_string_equal(find_refusing_file(ONE_FILE), "prod.yaml");
-
-	/* The key has been taken out of the file. */
-	apply(BOTH_FILES, DB("va") WEB(""));
-	assert_string_equal(find_refusing_file(ONE_FILE), "");
-}
-
-static void an_older_format_stores_no_refusal(void **state)
-{
-	(void)state;
-	apply(BOTH_FILES " refuses_risks: true", DB("va") WEB(""));
-	assert_true(last->changed);
-	assert_string_equal(find_refusing_file(ONE_FILE), "");
 }
 
 static void a_standby_goes_on_for_a_mount_that_the_files_do_not_decide(void **state)
@@ -517,12 +473,9 @@ int main(void)
 		RISK_TEST(a_writer_is_remembered_through_down_and_scaling_to_0),
 		RISK_TEST(another_project_is_a_second_writer),
 		RISK_TEST(a_route_that_ends_with_a_missing_file_is_a_risk),
-		RISK_TEST(so_is_a_standby_that_ends),
 		RISK_TEST(a_rollback_restores_the_list_of_files),
 		RISK_TEST(a_partial_deploy_keeps_the_earlier_files_on_record),
 		RISK_TEST(accepting_one_risk_accepts_no_other),
-		RISK_TEST(a_refusal_outlasts_a_forgotten_file),
-		RISK_TEST(an_older_format_stores_no_refusal),
 		RISK_TEST(a_standby_goes_on_for_a_mount_that_the_files_do_not_decide),
 	};
 

@@ -95,6 +95,7 @@ int stack_risks_begin(struct deployment *d, struct sw_error *err)
 		.is_scoped = is_scoped,
 		.offers_carry_data = !d->is_rollback,
 		.is_rollback = d->is_rollback,
+		.goes_back = d->is_rollback || d->is_release,
 		.renews_volumes = r->renew_anonymous_volumes ||
 				  (r->intent != NULL && r->intent->renews_named_volumes),
 		.warnings = &d->reply->warnings,
@@ -138,29 +139,23 @@ int stack_risks_compare(struct deployment *d, struct sw_error *err)
 	return carry_plan_losses(&d->review, d->stack_id, d->reply, err);
 }
 
-static void add_ended_routes(struct deployment *d)
+static void judge_input(struct deployment *d)
 {
-	for (size_t i = 0; i < d->reply->n_plan; i++) {
-		const Pb__PlanItem *item = d->reply->plan[i];
+	sw_autostrv char **ended_routes = NULL;
 
-		if (!plan_item_is(item, PLAN_ROUTE, PLAN_REMOVE))
-			continue;
-		sw_autofree char *phrase = sw_asprintf("the route %s", item->name);
-
-		d->endings = sw_strv_add(d->endings, phrase);
-	}
+	for (size_t i = 0; i < d->reply->n_plan; i++)
+		if (plan_item_is(d->reply->plan[i], PLAN_ROUTE, PLAN_REMOVE))
+			ended_routes = sw_strv_add(ended_routes, d->reply->plan[i]->name);
+	review_input(&d->review, d->stack_id, d->reply->changed, ended_routes);
 }
 
 int stack_risks_finish(struct deployment *d, struct sw_error *err)
 {
 	review_compare_containers(&d->review);
-	add_ended_routes(d);
-	review_compare_files(&d->review, d->old, d->endings);
 	if (d->is_rollback)
-		review_restore_files(&d->review, d->target);
+		review_restore_input(&d->review, d->target);
 	else
-		review_record_files(&d->review, d->stack_id,
-				    /* is_partial */ d->request->n_unselected > 0);
+		judge_input(d);
 	review_record_partial(&d->review, d->stack_id);
 	review_record_image_lines(&d->review, d->stack_id);
 	/* An undo and a restore have had their yes, and have stopped the services by now. */

@@ -110,6 +110,14 @@ static int check_users(const struct sw_strmap *sources, const Pb__VolumePolicy *
 	return 0;
 }
 
+bool ctl_source_can_have_policy(const struct sw_strmap *sources, const char *source)
+{
+	struct sw_error ignored;
+
+	return *source != 0 && sw_strmap_has(sources, source) &&
+	       check_users(sources, &(Pb__VolumePolicy){.source = (char *)source}, &ignored) == 0;
+}
+
 static bool is_period_in_range(const Pb__VolumePolicy *p)
 {
 	return p->standby_every_ms == 0 || (p->standby_every_ms >= STANDBY_EVERY_MIN_MS &&

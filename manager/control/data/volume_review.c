@@ -8,6 +8,7 @@
 #include "manager/control/backup/memory_data.h"
 #include "manager/control/internal.h"
 #include "manager/data/companion_pool.h"
+#include "manager/data/review.h"
 #include "manager/volumes/left_out.h"
 #include "proto/standby/sync_state.h"
 
@@ -18,7 +19,7 @@ struct view {
 	struct companion_pool pool;
 	struct ordered_map covers; /* (service, 0) -> its struct cover, once that is known */
 	struct sw_strmap users;    /* a mount's source -> the first stored service that has it */
-	char ***endings; /* gets a phrase for each backup or standby that the deploy ends */
+	struct data_review *review;
 };
 
 static void view_fini(struct view *v)
@@ -174,18 +175,18 @@ static const char *name_missing_key(const struct cover *old, bool ends_backups)
 	return old->standby->is_default ? "x-swarm-standby" : "x-standby";
 }
 
-static void add_ending(struct view *before, bool ends_backups, bool ends_standby, const char *name)
+static void add_risk(struct view *before, const char *data, char *owned_text, const char *key)
 {
-	sw_autofree char *phrase =
-		sw_asprintf("the %s of %s", describe_keys(ends_backups, ends_standby), name);
-
-	if (!sw_strv_has(*before->endings, phrase))
-		*before->endings = sw_strv_add(*before->endings, phrase);
+	review_add_omission(
+		before->review,
+		(struct risk){PB__RISK_KIND__RISK_LOST_PROTECTION, "", data,
+			      sw_hash_str(owned_text), owned_text,
+			      sw_asprintf("to keep that, deploy a file that has %s", key)});
 }
 
-/* Call this for a source that no service had before. Returns true if it has warned. */
-static bool warn_about_new_source(struct view *before, const Pb__Service *s, const struct cover *c,
-				  const char *source, Pb__StackApplyReply *reply)
+/* Call this for a source that no service had before. Returns true if it has added a risk. */
+static bool judge_new_source(struct view *before, const Pb__Service *s, const struct cover *c,
+			     const char *source)
 {
 	const Pb__Service *former = store_tx_get(before->tx, PB__KIND__KIND_SERVICE, s->id);
 
@@ -198,17 +199,19 @@ static bool warn_about_new_source(struct view *before, const Pb__Service *s, con
 
 	if (!ends_backups && !ends_standby)
 		return false;
-	add_ending(before, ends_backups, ends_standby, s->spec->name);
-	add_warning(reply, sw_asprintf("the data of %s had %s, but %s, which it now mounts, has "
-				       "none: to change that, deploy a file that has %s",
-				       s->spec->name, ends_backups ? "backups" : "a standby", name,
-				       name_missing_key(&old, ends_backups)));
+	add_risk(before, source,
+		 sw_asprintf("the data of %s had %s, but %s, which it now mounts, has none",
+			     s->spec->name, ends_backups ? "backups" : "a standby", name),
+		 name_missing_key(&old, ends_backups));
 	return true;
 }
 
-/* A volume that no service mounts any more keeps its last policy, so only those in use count. */
-static void warn_about_endings(struct view *before, const Pb__Service *s, const struct cover *c,
-			       Pb__StackApplyReply *reply)
+/*
+ * A volume that no service mounts any more keeps its last policy, so only those in use count. `reply`
+ * is NULL for a change that is no deploy.
+ */
+static void judge_endings(struct view *before, const Pb__Service *s, const struct cover *c,
+			  Pb__StackApplyReply *reply)
 {
 	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
 	bool has_named_new_source = false;
@@ -223,7 +226,7 @@ static void warn_about_endings(struct view *before, const Pb__Service *s, const 
 		source = s->spec->task->container->mounts[tie->mount_index]->source;
 		user = sw_strmap_get(&before->users, source);
 		if (user == NULL && !has_named_new_source)
-			has_named_new_source = warn_about_new_source(before, s, c, source, reply);
+			has_named_new_source = judge_new_source(before, s, c, source);
 		if (user == NULL)
 			continue;
 		struct cover old = find_cover(before, user);
@@ -231,18 +234,17 @@ static void warn_about_endings(struct view *before, const Pb__Service *s, const 
 		bool ends_backups = old.backup != NULL && c->backup == NULL,
 		     ends_standby = old.standby != NULL && c->standby == NULL;
 
-		if (old.sync != NULL && c->sync == NULL)
+		if (reply != NULL && old.sync != NULL && c->sync == NULL)
 			add_once(&reply->notes, &reply->n_notes,
 				 sw_asprintf("%s goes back to one disk, with no automatic "
 					     "failover. Its tasks restart once",
 					     name));
 		if (!ends_backups && !ends_standby)
 			continue;
-		add_ending(before, ends_backups, ends_standby, name);
-		add_warning(reply, sw_asprintf("this ends the %s of %s: to undo that, deploy a "
-					       "file that has %s",
-					       describe_keys(ends_backups, ends_standby), name,
-					       name_missing_key(&old, ends_backups)));
+		add_risk(before, source,
+			 sw_asprintf("this ends the %s of %s",
+				     describe_keys(ends_backups, ends_standby), name),
+			 name_missing_key(&old, ends_backups));
 	}
 }
 
@@ -279,7 +281,8 @@ static int review_service(struct view *before, struct view *after, const Pb__Ser
 {
 	struct cover c = find_cover(after, s);
 
-	if (c.rival != NULL) {
+	/* A way back has the keys of two versions, of which the first applies. */
+	if (c.rival != NULL && !before->review->goes_back) {
 		sw_autofree char *first = member_display_name(c.backup->source),
 				 *second = member_display_name(c.rival->source);
 
@@ -292,7 +295,7 @@ static int review_service(struct view *before, struct view *after, const Pb__Ser
 	if (c.backup != NULL)
 		warn_about_memory(before, s, reply);
 	if (before->stack != NULL && before->stack->n_volume_policies > 0)
-		warn_about_endings(before, s, &c, reply);
+		judge_endings(before, s, &c, reply);
 	return 0;
 }
 
@@ -310,9 +313,39 @@ static void warn_about_scattered_data(const struct sw_strmap *sources, const Pb_
 	}
 }
 
-int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, uint64_t stack_id,
-			       Pb__StackApplyReply *reply, char ***endings, struct sw_error *err)
+void ctl_review_service_protection(struct data_review *review, const Pb__Service *s)
 {
+	const struct store *store = store_tx_get_store(review->tx);
+	const Pb__Stack *stack = store_stack(store, s->stack_id);
+
+	if (stack == NULL || stack->n_volume_policies == 0 || s->one_off)
+		return;
+	struct store_tx *unchanged = store_tx_new(store, store_tx_now(review->tx));
+	struct view before = {unchanged, stack, .pool.tx = unchanged, .review = review};
+	struct view after = {review->tx, stack, .pool.tx = review->tx};
+	struct store_iter it = {0};
+
+	find_users(&before);
+	/* The service may have been the link between another's data and a key. */
+	for (const Pb__Service *old;
+	     (old = store_next_stack_service(store, stack->id, &it)) != NULL;) {
+		const Pb__Service *next = store_tx_get(review->tx, PB__KIND__KIND_SERVICE, old->id);
+
+		if (next == NULL || next->removing || next->one_off)
+			continue;
+		const struct cover c = find_cover(&after, next);
+
+		judge_endings(&before, next, &c, /* reply */ NULL);
+	}
+	view_fini(&before);
+	view_fini(&after);
+	store_tx_free(unchanged);
+}
+
+int ctl_review_volume_policies(struct data_review *review, const Pb__StackSpec *spec,
+			       uint64_t stack_id, Pb__StackApplyReply *reply, struct sw_error *err)
+{
+	struct store_tx *tx = review->tx;
 	const struct store *store = store_tx_get_store(tx);
 	const Pb__Stack *old = (const Pb__Stack *)store_get(store, PB__KIND__KIND_STACK, stack_id);
 	sw_automsg Pb__Stack *stack = NULL;
@@ -325,7 +358,7 @@ int ctl_review_volume_policies(struct store_tx *tx, const Pb__StackSpec *spec, u
 	stack->id = stack_id;
 	ctl_put_volume_policies(tx, spec, stack);
 	unchanged = store_tx_new(store, store_tx_now(tx));
-	struct view before = {unchanged, old, .pool.tx = unchanged, .endings = endings};
+	struct view before = {unchanged, old, .pool.tx = unchanged, .review = review};
 	struct view after = {tx, stack, .pool.tx = tx};
 	struct sw_strmap sources = ctl_index_sources(spec);
 

@@ -44,7 +44,6 @@ struct deployment deployment_make(struct control *c, struct store_tx *tx,
 void deployment_fini(struct deployment *d)
 {
 	data_review_fini(&d->review);
-	sw_strv_free(d->endings);
 	struct ordered_map_iter it = ordered_map_begin(&d->notes);
 
 	for (struct service_note *note; (note = ordered_map_next(&it)) != NULL;)

@@ -36,8 +36,7 @@ struct deployment {
 	size_t n_restarts;
 	struct data_review review;
 	Pb__RiskTerms
-		terms;  /* the review's: a shallow copy of the request's, fitted to the caller */
-	char **endings; /* phrases for the backups, standbys and routes that the deploy ends */
+		terms; /* the review's: a shallow copy of the request's, fitted to the caller */
 };
 
 /** Borrows all arguments. `target` is the generation to which a rollback returns, or NULL. */
