@@ -65,6 +65,7 @@ static bool only_shrinks(const struct service_change *c, const char *setting)
 struct record {
 	struct sw_strmap filled, empty; /* sets of "SERVICE NAME" */
 	struct sw_strmap filled_names;  /* a set, whatever the service */
+	struct sw_strmap services;      /* a set of those that have an entry */
 };
 
 static struct record record_make(const Pb__VariableUse *uses)
@@ -78,6 +79,7 @@ static struct record record_make(const Pb__VariableUse *uses)
 		sw_autofree char *key = variable_use_format(use.service, use.name, NULL);
 
 		sw_strmap_set(is_filled ? &record.filled : &record.empty, key, NULL);
+		sw_strmap_set(&record.services, use.service, NULL);
 		if (is_filled)
 			sw_strmap_set(&record.filled_names, use.name, NULL);
 	}
@@ -89,6 +91,7 @@ static void record_fini(struct record *record)
 	sw_strmap_fini(&record->filled, NULL);
 	sw_strmap_fini(&record->empty, NULL);
 	sw_strmap_fini(&record->filled_names, NULL);
+	sw_strmap_fini(&record->services, NULL);
 }
 
 static const Pb__Service *if_live(const void *object)
@@ -163,20 +166,19 @@ static void judge_empty_use(const struct data_review *r, struct comparison *c, c
 	if (sw_strmap_has(&c->before.empty, key) || !gets_new_spec(&change))
 		return;
 	bool had_value = sw_strmap_has(&c->before.filled, key);
+	bool has_record = sw_strmap_has(&c->before.services, use.service);
 
 	if (sw_skip_prefix(use.name, OPTIONAL_FILE_PREFIX) != NULL) {
-		bool has_record = c->before.filled.n_entries + c->before.empty.n_entries > 0;
-
 		if (change.old != NULL && (had_value || !has_record))
 			note_values_of_file(c, &change);
 		return;
 	}
-	/* Without an entry, as after release 0.6, the other services or the deployed spec must tell. */
+	/* Without a record, as after release 0.6, the other services or the deployed spec must tell. */
 	if (change.old == NULL)
 		had_value |= sw_strmap_has(&c->before.filled_names, use.name) &&
 			     !sw_strmap_has(&c->now.filled_names, use.name);
-	else
-		had_value |= only_shrinks(&change, use.setting);
+	else if (!has_record)
+		had_value = only_shrinks(&change, use.setting);
 	if (had_value)
 		note_loss(c, use.service, use.name);
 }

@@ -99,7 +99,7 @@ static void so_are_backups_that_end(void **state)
 	apply("", DB("va") BACKUP("va", "@daily"));
 	assert_has(apply("holds: true", DB("va")), "lost-protection: this ends the backups of va");
 	assert_true(last->risk_report->is_held);
-	assert_no_risk(plan("", WEB("", "1")));
+	assert_lacks(plan("", WEB("", "1")), "lost-protection");
 }
 
 /* ---- a stack's rollback ---- */
