@@ -10,7 +10,7 @@ from .facts import Files, Finding, Mount, Snapshot, rows
 from .history import History
 from .programs import find_running, list_files, read_disks, read_identities
 from .project import SERVICES, Project
-from .retention import NO_POLICY, Policies, Policy, judge_first_backups, judge_removals, never_lower
+from .retention import NO_POLICY, Policies, Policy, judge_first_backups, judge_removals, never_end, never_lower
 from .site import Site
 from .undos import Moment, judge_pins
 from .writes import Writes, list_refused
@@ -26,6 +26,7 @@ class Observer:
         self.releases: list[Project] = []  # each version of the file that the user has had
         self.deployed: dict[str, Project] = {}  # by service
         self.in_force = [Policies()]  # since the last look at the repository
+        self.policy_at: dict[str, Policy] = {}  # by the place at which the data is mounted
         self.snapshots: list[Snapshot] = []
         self.writers: dict[tuple[str, str], int | None] = {}
         self.last_due_time = 0.0  # when a schedule was last due, by the host's clock
@@ -68,13 +69,15 @@ class Observer:
     def update_policies(self, files: set[Project], goes_back: bool) -> None:
         before, project = self.in_force[-1], self.deployed_name()
 
-        def settle(policy: Policy, earlier: Policy | None) -> Policy:
-            return never_lower(policy, earlier or NO_POLICY) if goes_back else policy
+        def settle(policy: Policy, earlier: Policy | None, present: Policy | None) -> Policy:
+            return never_lower(never_end(policy, present or NO_POLICY), earlier or NO_POLICY) if goes_back else policy
 
         of_data = dict(before.of_data)  # data that is left behind goes on under its last policy
         for name, mount in self.mounts().items():
-            of_data[name] = settle(frozenset(file.keep_at(mount.place) for file in files), before.of_data.get(name))
-        own = settle(frozenset(file.keep for file in files), before.of_projects.get(project))
+            of_data[name] = settle(frozenset(file.keep_at(mount.place) for file in files), before.of_data.get(name),
+                                   self.policy_at.get(mount.place))
+        self.policy_at = {mount.place: of_data[name] for name, mount in self.mounts().items()}
+        own = settle(frozenset(file.keep for file in files), before.of_projects.get(project), before.of_projects.get(project))
         self.in_force.append(Policies(of_data, before.of_projects | {project: own}))
 
     # ---- the programs ----

@@ -21,6 +21,11 @@ def never_lower(policy: Policy, before: Policy) -> Policy:
     return frozenset(Keep(*map(max, keep, earlier)) if keep and earlier else keep for keep in policy for earlier in before)
 
 
+def never_end(policy: Policy, present: Policy) -> Policy:
+    """Returns the policy after a rollback, which keeps the present one if its target has none."""
+    return frozenset(keep or other for keep in policy for other in present)
+
+
 def keeps(keep: Keep | None, snapshot: Snapshot, peers: list[Snapshot]) -> bool:
     """The peers are the backups that share the policy. Only the scheduled ones count."""
     later = [peer for peer in peers if peer.kind == "scheduled" and peer.rank > snapshot.rank]
