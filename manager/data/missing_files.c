@@ -177,6 +177,21 @@ static char **list_next_files(const struct data_review *r, const Pb__Stack *old,
 	return files;
 }
 
+/* Two files with different services may share a project, and then neither stands in for the other. */
+static bool spares_last_deploy(const struct data_review *r, const Pb__Stack *old)
+{
+	const Pb__StackGeneration *last = find_current_generation(r->tx, old);
+
+	for (size_t i = 0; last != NULL && i < last->spec->n_services; i++) {
+		const char *name = last->spec->services[i]->name;
+		const Pb__Service *s = store_tx_find_by_name(r->tx, PB__KIND__KIND_SERVICE, name);
+
+		if (stack_index_find(r->declared, name) != NULL || (s != NULL && s->removing))
+			return false;
+	}
+	return last != NULL && last->spec->n_services > 0;
+}
+
 void review_input(struct data_review *r, uint64_t stack_id, bool has_changed,
 		  char *const *ended_routes)
 {
@@ -184,13 +199,17 @@ void review_input(struct data_review *r, uint64_t stack_id, bool has_changed,
 	/* Files without names, such as standard input, may well have the content of the earlier ones. */
 	bool can_compare = old != NULL && r->terms != NULL && r->terms->n_files > 0;
 	sw_autostrv char **forgotten = NULL;
+	bool is_other_part = can_compare && spares_last_deploy(r, old);
 
-	if (can_compare && has_changed)
+	if (can_compare && has_changed && !is_other_part)
 		forgotten = list_forgotten_files(r->terms, old, ended_routes != NULL);
 	if (forgotten != NULL)
 		add_risk(r, forgotten, ended_routes);
 	lost_variables_find(r, old);
-	sw_autostrv char **files = list_next_files(r, old, forgotten, has_changed);
+	/* The list must go on belonging to the current generation. */
+	sw_autostrv char **files = is_other_part && !has_changed
+					   ? add_files(NULL, old->files, old->n_files, NULL)
+					   : list_next_files(r, old, forgotten, has_changed);
 	sw_automsg Pb__VariableUse *variables =
 		lost_variables_make_record(r, old != NULL ? old->variables : NULL);
 

@@ -252,16 +252,16 @@ static void a_deploy_says_which_backups_and_standbys_it_ends(void **state)
 					   STANDBY("a")),
 			    "");
 	assert_string_equal(deploy(SERVICE("shop_db", VOLUME("a")) STANDBY("a")),
-			    "this ends the backups of a: to undo that, deploy a file that has "
+			    "this ends the backups of a; to keep that, deploy a file that has "
 			    "x-backup or x-swarm-backup\n");
 	assert_string_equal(
 		deploy(SERVICE("shop_db", VOLUME("a"))),
-		"this ends the standby of a: to undo that, deploy a file that has x-standby\n");
+		"this ends the standby of a; to keep that, deploy a file that has x-standby\n");
 	deploy(SERVICE("shop_db", VOLUME("a")) BACKUP("a", "@daily"));
 	assert_string_equal(
 		deploy(SERVICE("shop_db", VOLUME("b"))),
-		"the data of shop_db had backups, but b, which it now mounts, has none: "
-		"to change that, deploy a file that has x-backup or x-swarm-backup\n");
+		"the data of shop_db had backups, but b, which it now mounts, has none; "
+		"to keep that, deploy a file that has x-backup or x-swarm-backup\n");
 }
 
 static void damage_outlasts_runs_that_do_not_check_everything(void **state)

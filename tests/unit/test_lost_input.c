@@ -255,6 +255,20 @@ static void a_yes_to_a_partial_deploy_is_not_asked_again(void **state)
 	assert_no_risk(deploy_with("unselected: shop_db", FORGOTTEN, "shop", WEB("A=2") DB("va")));
 }
 
+static void two_files_with_different_services_may_take_turns(void **state)
+{
+#define OF_SITE  "files: \"site.yaml\" present_files: \"tools.yaml\""
+#define OF_TOOLS "files: \"tools.yaml\" present_files: \"site.yaml\""
+	(void)state;
+	deploy_with("", OF_SITE, "shop", WEB("A=0"));
+	assert_has(plan(OF_TOOLS, SERVICE("shop_tool", "")), "missing-file");
+	assert_no_risk(deploy_with("", OF_TOOLS, "shop", SERVICE("shop_tool", "")));
+	assert_no_risk(deploy_with("", OF_SITE, "shop", WEB("A=0")));
+	assert_no_risk(deploy_with("", OF_TOOLS, "shop", SERVICE("shop_tool", "env: \"A=1\"")));
+	assert_no_risk(deploy_with("", OF_SITE, "shop", WEB("A=1")));
+	assert_has(deploy_with("", OF_TOOLS, "shop", WEB("A=2")), "missing-file");
+}
+
 static void the_file_of_a_one_off_task_is_not_missed(void **state)
 {
 	(void)state;
@@ -298,6 +312,7 @@ int main(void)
 		CASE(a_stack_file_is_judged_alike),
 		CASE(a_file_that_is_still_here_is_missed_whatever_that_ends),
 		CASE(a_yes_to_a_partial_deploy_is_not_asked_again),
+		CASE(two_files_with_different_services_may_take_turns),
 		CASE(the_file_of_a_one_off_task_is_not_missed),
 		CASE(a_second_stack_beside_the_former_one_is_a_risk),
 	};

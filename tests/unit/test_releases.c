@@ -314,10 +314,11 @@ static const struct way_back {
 	{APART OF_VOLUME("a", LAST(1)) OF_VOLUME("b", LAST(2)),
 	 APART OF_VOLUME("a", LAST(30)) OF_VOLUME("b", LAST(2)),
 	 OF_VOLUME("a", LAST(30)) OF_VOLUME("b", LAST(2))},
-	/* A volume goes from the project's policy to its own, or the other way. */
-	{APART OF_VOLUME("a", LAST(1)), APART OF_PROJECT(LAST(30)), OF_VOLUME("a", LAST(30))},
+	/* A volume goes from the project's policy to its own, or the other way. The present keys stay. */
+	{APART OF_VOLUME("a", LAST(1)), APART OF_PROJECT(LAST(30)),
+	 OF_PROJECT(LAST(30)) OF_VOLUME("a", LAST(30))},
 	{APART OF_PROJECT(LAST(1)), APART OF_PROJECT(LAST(1)) OF_VOLUME("a", LAST(30)),
-	 OF_PROJECT(LAST(30))},
+	 OF_PROJECT(LAST(1)) OF_VOLUME("a", LAST(30))},
 	{APART OF_PROJECT(LAST(1)) OF_VOLUME("a", LAST(2)),
 	 APART OF_PROJECT(LAST(1)) OF_VOLUME("a", LAST(30)),
 	 OF_PROJECT(LAST(1)) OF_VOLUME("a", LAST(30))},

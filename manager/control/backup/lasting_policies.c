@@ -19,18 +19,25 @@ static Pb__VolumePolicy *find_or_add_policy(Pb__StackSpec *spec, const char *sou
 	return p;
 }
 
-/* The earlier target may be gone by now. Returns whether anything has changed. */
-static bool keep_backups(Pb__VolumePolicy *earlier, const Pb__BackupPolicy *present)
+/*
+ * The earlier target may be gone by now. `of_project` is the earlier x-swarm-backup, or NULL, whose
+ * `keep` the data would otherwise have had. Returns whether anything has changed.
+ */
+static bool keep_backups(Pb__VolumePolicy *earlier, const Pb__BackupPolicy *of_project,
+			 const Pb__BackupPolicy *present)
 {
+	bool is_new = earlier->backup == NULL;
+
+	if (is_new) {
+		earlier->backup = msg_clone(&(of_project ?: present)->base);
+		earlier->backup->instant_per_node = present->instant_per_node;
+		earlier->backup->before_deploy = false; /* deploy_backup_keep_key sees to that */
+	}
 	Pb__BackupPolicy *b = earlier->backup;
 
-	if (b == NULL) {
-		earlier->backup = msg_clone_of(Pb__BackupPolicy, present);
-		return true;
-	}
 	if (sw_streq(b->target, present->target) && sw_streq(b->cron, present->cron) &&
 	    sw_streq(b->timezone, present->timezone))
-		return false;
+		return is_new;
 	msg_set_str(&b->target, present->target);
 	msg_set_str(&b->cron, present->cron);
 	msg_set_str(&b->timezone, present->timezone);
@@ -103,10 +110,20 @@ static char **add_phrase(char **phrases, const char *what, const char *source)
 	return sw_strv_has(phrases, phrase) ? phrases : sw_strv_add(phrases, phrase);
 }
 
+static Pb__BackupPolicy *copy_backups_of_project(const Pb__StackSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_volume_policies; i++)
+		if (spec->volume_policies[i]->is_default &&
+		    spec->volume_policies[i]->backup != NULL)
+			return msg_clone_of(Pb__BackupPolicy, spec->volume_policies[i]->backup);
+	return NULL;
+}
+
 char **policies_carry_back(const struct store *store, const Pb__Stack *present,
 			   Pb__StackSpec *earlier)
 {
 	struct sw_strmap sources = ctl_index_sources(earlier);
+	sw_automsg Pb__BackupPolicy *of_project = copy_backups_of_project(earlier);
 	char **kept = NULL;
 
 	for (size_t i = 0; i < present->n_volume_policies; i++) {
@@ -124,7 +141,7 @@ char **policies_carry_back(const struct store *store, const Pb__Stack *present,
 		Pb__VolumePolicy *policy = find_or_add_policy(earlier, source);
 
 		policy->max_pause_ms = p->max_pause_ms ?: policy->max_pause_ms;
-		if (p->backup != NULL && keep_backups(policy, p->backup))
+		if (p->backup != NULL && keep_backups(policy, of_project, p->backup))
 			kept = add_phrase(kept, "backups", source);
 		if (has_standby && keep_standby(policy, p))
 			kept = add_phrase(kept, "standby", source);

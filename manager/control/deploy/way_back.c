@@ -277,6 +277,12 @@ void way_back_keep_protections(const struct store_tx *tx, Pb__StackSpec *earlier
 	const Pb__Stack *stack =
 		(const Pb__Stack *)store_find_by_name(store, PB__KIND__KIND_STACK, earlier->name);
 
+	if (stack != NULL && has_whole_services(earlier)) {
+		keep_guards(tx, stack, earlier, keep_before_ms, reply);
+		sw_autostrv char **policies = policies_carry_back(store, stack, earlier);
+
+		add_notes(policies, &reply->notes, &reply->n_notes);
+	}
 	if (retention_carry_back(tx, earlier))
 		msg_add_str(&reply->notes, &reply->n_notes,
 			    "The larger of each \"keep\" stays in force, so that no later backup "
@@ -284,12 +290,6 @@ void way_back_keep_protections(const struct store_tx *tx, Pb__StackSpec *earlier
 	if (deploy_backup_keep_key(store, earlier))
 		msg_add_str(&reply->notes, &reply->n_notes,
 			    "The \"before: deploy\" of x-swarm-backup stays in force");
-	if (stack == NULL || !has_whole_services(earlier))
-		return;
-	keep_guards(tx, stack, earlier, keep_before_ms, reply);
-	sw_autostrv char **policies = policies_carry_back(store, stack, earlier);
-
-	add_notes(policies, &reply->notes, &reply->n_notes);
 }
 
 void way_back_keep_guards(const struct store_tx *tx, Pb__ServiceSpec *earlier,
