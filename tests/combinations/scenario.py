@@ -216,6 +216,8 @@ class Scenario:
 
     def up(self, checkout):
         status, text = self.lab.run("laptop", "up", "-d", cwd=checkout, meanwhile=self.attend, may_fail=True)
+        if status == 7 and not self.has_standby and "lost-protection: this ends the standby" in text:
+            status, text = self.lab.run("laptop", "up", "-d", "--yes", cwd=checkout, meanwhile=self.attend, may_fail=True)
         # To adopt the copy of a host path changes the service, which ends the wait of this deploy.
         if status != 0 and not ("another command has changed" in text and "volume adopt" in self.steps[-1]):
             raise Failure(f"up exited with {status}:\n{text}")

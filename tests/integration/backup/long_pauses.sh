@@ -57,7 +57,7 @@ check "but the task was not frozen again" output_is "$frozen" last_freeze
 check "a backup by hand fails" output_matches "x-max-pause" not laptop stack backup
 check "but it has tried" output_differs "$frozen" last_freeze
 write_project
-check "the limit is lifted" laptop up -d
+check "the limit is lifted" laptop up -d --yes
 check "backups work again" within 20 laptop stack backup
 
 echo "== the guide"

@@ -39,6 +39,7 @@ services:
   app: { image: busybox, stop_grace_period: 0s, command: sleep 999, network_mode: "service:db" }
 YML
 
+export V=1
 up() { if $is_docker; then docker_cli compose up -d "$@"; else ctl n1 up -d "$@"; fi; }
 id_of() { docker_cli ps -aq --no-trunc -f label=com.docker.compose.project=shop -f "label=com.docker.compose.service=$1"; }
 field_of() { docker_cli inspect -f "{{$2}}" "$1"; } # CONTAINER FIELD

@@ -16,7 +16,7 @@ services:
   web: {<<: *app, volumes: ["$WEB:/data"]}
 volumes: {pg15: {}, pg17: {}, uploads: {}, media: {}}
 YML
-export DB=pg15 WEB=uploads
+export DB=pg15 WEB=uploads V=1
 up() { laptop up -d --timeout 90s "$@"; }
 inside() { laptop exec "$1" sh -c "$2"; } # SERVICE SCRIPT
 task_ids() { laptop stack ps -q --filter desired-state=running shop | sort; }

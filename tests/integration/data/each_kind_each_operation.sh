@@ -22,6 +22,7 @@ services:
   absolute: {<<: *app, volumes: ["${ABSOLUTE:-/srv/disk/files}:/data"]}
 volumes: {db: {}, beside: {}, new1: {}, new2: {}, new3: {}, new4: {}, new5: {}}
 YML
+export V=1
 up() { laptop up -d --timeout 90s "$@"; }
 up_renamed() { NAMED=new1 ANONYMOUS=new2:/data FOLDER=new3 ADOPTED=new4 ABSOLUTE=new5 up "$@"; }
 inside() { ctl n2 exec "shop_$1" sh -c "$2"; } # KIND SCRIPT

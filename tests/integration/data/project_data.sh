@@ -78,7 +78,7 @@ echo "== a folder that is renamed while its stack runs"
 cp -a . ../staging
 check "a second copy is not warned" output_lacks "starts without" from ann/staging up --dry-run
 mv ../../bob/{shop,moved} && mv ../{shop,moved}
-check "a renamed one is" output_matches 'deployed stack shop, .*--carry shop:./data=moved:./data' from ann/moved up --dry-run
+check "a renamed one is a risk" output_matches 'hidden-data: .*beside shop, .*shop:./data' from ann/moved up --dry-run
 mv ../../bob/{moved,shop} && mv ../{moved,shop}
 
 echo "== a removed stack"

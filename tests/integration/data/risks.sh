@@ -119,7 +119,7 @@ write_project old "$site"
 check "it is deployed" up
 check "it has rows and uploads" inside old_web 'echo row >/data/file; echo photo >/uploads/file'
 write_project new "$site"
-check "while the old one runs, there is a warning" output_matches 'deployed stack old.*--carry old_rows=new_rows' up --dry-run
+check "while the old one runs, there is a warning" output_matches 'deployed stack old.*old_rows.*Unless you want a second copy' up --dry-run
 check "the old one is removed" laptop stack rm old
 check "with a yes, a script is warned" remember up --yes
 check "of its volume" was_told 'hidden-data: .*old_rows'

@@ -101,7 +101,7 @@ write_project storage 'x-backup: {to: offsite, cron: "*/5 * * * * *", keep: {las
 check "a schedule begins" up
 check "its backup replaces the one from the future" within 30 has_one_scheduled_from_the_past
 write_project storage
-check "the schedule ends" up
+check "the schedule ends" up --yes
 check "a restore succeeds" within 30 ctl n1 volume restore shop_data
 check "it brings back the later data" within 30 output_is fresh inside app 'cat /data/rows'
 

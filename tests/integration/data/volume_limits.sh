@@ -81,7 +81,7 @@ check "no write was lost" no_write_was_lost
 
 echo "== a full disk"
 write_project
-laptop up -d >/dev/null
+laptop up -d --yes >/dev/null
 ask service create -q --name idle --constraint node.hostname==n3 --stop-grace-period 100ms \
 	--mount src=idle,dst=/data busybox sh -c '[ -e /data/note ] || { echo kept >/data/note && truncate -s 250M /data/sparse; }; exec sleep 1000' >/dev/null
 ask service update -q --constraint-rm node.hostname==n3 idle >/dev/null

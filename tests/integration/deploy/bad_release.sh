@@ -101,6 +101,7 @@ for n in 1 2 3; do
 	last_said "up shows the output" "^    FATAL: attempt $n"
 	check "and so do the logs" output_matches "FATAL: attempt $n" ctl n1 service logs p_web
 done
+rm eager.yml
 
 echo "== a typo in a constraint"
 echo 'services: {web: {deploy: {placement: {constraints: [node.hostname==typo]}}}}' >typo.yml

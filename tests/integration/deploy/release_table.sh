@@ -183,6 +183,7 @@ check "the old version still serves" output_is "$db" serving_db
 check "the advice works" laptop volume move shop_data
 check "the data has come along" within 20 output_is "1 2 3 4 5" migrations
 sed -i 's/== n2/== n1/' compose.yaml
+rm db.yaml
 
 echo "== a release that fails only on its node"
 write_site web "image: \"$gateway/app:2\", user: nobody-at-all"
@@ -191,6 +192,7 @@ write_site web "image: \"$gateway/app:2\""
 echo 'services: {migrate: {command: "false"}}' >failing.yaml
 check "nor a migration that fails, if only that has changed" \
 	fails_with 1 "migrate.*exited \(1\)" laptop docker-compose "${files[@]}" -f failing.yaml up -d
+rm failing.yaml
 check "the old release is deployed again" up
 touch "$work_dir/enough"
 wait $visitor

@@ -96,7 +96,12 @@ on_heading() {
 	esac
 }
 
-deploy_with() { echo "services: {$1}" >edit.yaml && swarmctl up -d -f compose.yaml -f edit.yaml </dev/null; } # SERVICES
+deploy_with() { # SERVICES: the edit is deleted again, or the guide's next deploy would have forgotten it
+	local status=0
+	echo "services: {$1}" >edit.yaml && swarmctl up -d -f compose.yaml -f edit.yaml </dev/null || status=$?
+	rm -f edit.yaml
+	return "$status"
+}
 has_photo() { output_matches cat.jpg curl -sk https://album.example/; }
 is_migrating() { output_matches '^sleep' swarmctl compose exec migrate cat /proc/1/cmdline; }
 replace_n2() { # a removed node leaves by itself when it returns, and is then as good as a new server

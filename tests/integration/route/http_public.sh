@@ -242,6 +242,6 @@ touch replaced
 check "the kept connection gets one more answer" within 10 output_matches "^POST 200" cat kept.out
 check "no request fails" stop_load
 check "the old one ends" within 20 test ! -e "/proc/$pid/fd/0"
-check "a new port is warned of" output_matches "shop.test moves from port 80 to 82 at once" deploy s <<<'  web: { <<: *web, x-http: "shop.test:82" }'
+check "a new port is warned of" output_matches "shop.test moves from port 80 to 82 at once" deploy s --yes <<<'  web: { <<: *web, x-http: "shop.test:82" }'
 cd /
 finish_test

@@ -50,7 +50,7 @@ check "the older copy is kept" within 30 output_is n2 volume_column Nodes shop_d
 
 echo "== the only manager goes back, and its standby is newer"
 write_project "x-standby: {every: 1s}"
-check "a standby is added" laptop up -d
+check "a standby takes the place of the backups" laptop up -d --yes
 mirror=$(state_of n2)/volumes/.mirrors/shop_data
 check "it is complete" within 30 output_matches '^n2, [0-9]+ s old' volume_column Standby
 take_snapshot n1

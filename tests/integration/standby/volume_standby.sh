@@ -137,6 +137,7 @@ for type in xfs btrfs; do
 done
 check "no task is frozen for long" within 5 nothing_is_frozen
 write_project
-check "a deploy that ends the standby says so" output_matches "this ends the standby of shop_data" laptop up -d
+check "a deploy that ends the standby stops" output_matches "lost-protection: this ends the standby of shop_data" exits_with 7 laptop up -d
+check "until it has a yes" laptop up -d --yes
 
 finish_test

@@ -14,7 +14,7 @@ trust_cluster() { ctl n1 http ca >"$work_dir/ca.pem"; }
 
 # Deploys the services on standard input as the stack NAME. They can merge in *web, an nginx that describes each
 # request on port 80, and over TLS on port 443. Port 82 accepts a WebSocket, and echoes what it gets.
-deploy() { # NAME
+deploy() { # NAME [OPTION...]
 	[ -e "$work_dir/task.pem" ] || openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=task \
 		-keyout - 2>/dev/null >"$work_dir/task.pem"
 	cat - /dev/fd/3 3<&0 >"$work_dir/$1.yml" <<YML
@@ -28,7 +28,7 @@ x-web: &web
   configs: [{ source: site, target: /etc/nginx/conf.d/default.conf }, echo, pem]
 services:
 YML
-	ctl n1 stack deploy --prune -c "$work_dir/$1.yml" "$1"
+	ctl n1 stack deploy --prune -c "$work_dir/$1.yml" "${@:2}" "$1"
 }
 
 # Sends GET and POST over HTTP/1.1 and HTTP/2, on kept connections, spread over the nodes.

@@ -1,0 +1,96 @@
+#!/bin/bash
+# Test: functional, 50 s
+# A forgotten .env or -f stops a deploy, a laptop and a CI key don't stop each other, and no way back opens a route.
+# tests/unit/test_lost_input.c and test_way_back.c have the leader's rules.
+# shellcheck disable=SC2016,SC2317
+set -uo pipefail
+LAB=${LAB:-omit}
+# shellcheck source=tests/integration/lib.sh
+. "$(dirname "$(readlink -f "$0")")/../lib.sh"
+mkdir -p "$work_dir"/{laptop,ci}/shop && cd "$work_dir/laptop/shop" || exit
+export SWARM_MONITOR=0s
+
+cat >compose.yaml <<'YML'
+services:
+  web:
+    image: busybox
+    stop_signal: KILL
+    command: [sh, -c, 'echo row >>/data/rows; echo hello >/tmp/index.html; exec httpd -f -h /tmp']
+    environment: ["PASSWORD=${DB_PASSWORD}", "RELEASE=${RELEASE:-dev}"]
+    volumes: ["rows:/data"]
+    x-http: {host: shop.test, port: 80, certificate: none}
+  tool: {image: busybox, profiles: [tools], command: "echo ${TOKEN}"}
+volumes: {rows: {}}
+YML
+echo 'services: {web: {environment: [DEBUG=1]}}' >compose.override.yaml
+echo 'services: {web: {environment: [DEBUG=0]}}' >prod.yaml
+cat >guard.yaml <<'YML'
+x-swarm-backup: {to: vault, cron: "@yearly", before: deploy}
+services: {web: {x-http: !override {host: shop.test, port: 80, certificate: none, password: users}}}
+secrets: {users: {file: users}}
+YML
+cp compose.yaml compose.override.yaml prod.yaml ../../ci/shop
+printf 'DB_PASSWORD=secret\nTOKEN=mine\n' >.env
+ci() {
+	SWARM_CONTEXT=$work_dir/ci.ctx timeout 300 nsenter --net="/run/netns/swl-$LAB" env -C "$work_dir/ci/shop" \
+		"$(<"$run_dir/bin")/swarmctl" "$@"
+}
+push() { DB_PASSWORD=${2-secret} RELEASE=$1 ci up -d -f compose.yaml; } # RELEASE [PASSWORD]
+stops_for() { output_matches "$1" exits_with 7 "${@:2}"; }              # PATTERN COMMAND...
+guarded=(-f compose.yaml -f prod.yaml -f guard.yaml)
+status_of() { on_node n1 curl -s -m 5 -o /dev/null -w '%{http_code}' -H 'Host: shop.test' "$@" http://192.168.77.1/; }
+variable_is() { output_is "$2" laptop exec shop_web printenv "$1"; } # NAME VALUE
+
+start_lab 1 1
+make_cheap_repository "$work_dir/vault" "$work_dir/password"
+check "there is a target" ctl n1 backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
+check "the laptop deploys" laptop up -d
+check "CI gets a key" laptop operator create ci --project shop -o "$work_dir/ci.ctx"
+
+echo "== a laptop and CI take turns"
+check "CI does without the override, and without the variable of a profile" push 1
+check "the laptop does without CI's variable, which has a default" laptop up -d
+echo 'services: {web: {environment: [MINE=1]}}' >mine.yaml
+check "it adds a file of its own" laptop up -d -f compose.yaml -f compose.override.yaml -f mine.yaml
+check "which CI has never had" push 2
+check "but a secret that CI has lost stops it" stops_for "lost-variable: DB_PASSWORD" push 3 ""
+
+echo "== a forgotten .env or -f"
+mv .env away
+check "up stops without .env" stops_for "lost-variable: DB_PASSWORD had a value in service shop_web" laptop up -d
+check "so does stack deploy" stops_for "lost-variable" laptop stack deploy -c compose.yaml shop
+check "the password is still there" variable_is PASSWORD secret
+mv away .env
+check "the override is deployed" laptop up -d
+check "whoever has deployed it can't just leave it out" stops_for "missing-file: .*compose.override.yaml" laptop up -d -f compose.yaml
+check "except with a yes" laptop up -d -f compose.yaml -f prod.yaml --yes
+check "up stops without -f, although no route ends" stops_for "missing-file: .*prod.yaml" laptop up -d
+check "production has no DEBUG" variable_is DEBUG 0
+
+echo "== a release that adds a password and backups"
+echo ann:first >users
+RELEASE=guarded check "is deployed" laptop up -d "${guarded[@]}"
+check "asks for the password" within 10 output_is 401 status_of
+check "its loss is a risk" stops_for "lost-guard: shop.test loses its password" laptop up -d -f compose.yaml -f prod.yaml
+check "and so is that of the backups" stops_for "lost-protection: .*shop_rows" laptop up -d -f compose.yaml -f prod.yaml
+check "a rollback keeps both" output_matches "Keeping the present backups of the project" laptop stack rollback shop
+check "with the earlier release" variable_is RELEASE dev
+check "behind the password" output_is 401 status_of
+RELEASE=guarded check "the same files are deployed again" laptop up -d "${guarded[@]}"
+echo ann:second >users
+RELEASE=next check "the password is replaced" laptop up -d "${guarded[@]}"
+check "an undo keeps the new one" output_matches "Keeping the present password of shop.test" laptop stack undo shop --yes
+check "with the earlier release" variable_is RELEASE guarded
+check "the new password works" within 20 output_is 200 status_of -u ann:second
+check "and the old one does not" output_is 401 status_of -u ann:first
+
+echo "== a renamed folder"
+sed -i /x-http/d compose.yaml
+check "a preview is warned, but not told to remove production" \
+	output_matches 'preview starts without the data .*\)\. Unless you want a second copy' laptop up --dry-run -p preview
+cd .. && mv shop store && mv ../ci/{shop,store} && cd store || exit
+check "a renamed folder starts no second stack" stops_for 'hidden-data: .*beside shop' laptop up -d
+sed -i '1i name: shop' compose.yaml
+check "the advice leads to the first" output_lacks "hidden-data" laptop up --dry-run "${guarded[@]}"
+
+finish_test
