@@ -8,13 +8,13 @@ LAB=${LAB:-omit}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 mkdir -p "$work_dir"/{laptop,ci}/shop && cd "$work_dir/laptop/shop" || exit
-export SWARM_MONITOR=0s
 
 cat >compose.yaml <<'YML'
 services:
   web:
     image: busybox
     stop_signal: KILL
+    deploy: {update_config: {monitor: 100ms}}
     command: [sh, -c, 'echo row >>/data/rows; echo hello >/tmp/index.html; exec httpd -f -h /tmp']
     environment: ["PASSWORD=${DB_PASSWORD}", "RELEASE=${RELEASE:-dev}"]
     volumes: ["rows:/data"]
@@ -39,7 +39,7 @@ push() { DB_PASSWORD=${2-secret} RELEASE=$1 ci up -d -f compose.yaml; } # RELEAS
 stops_for() { output_matches "$1" exits_with 7 "${@:2}"; }              # PATTERN COMMAND...
 guarded=(-f compose.yaml -f prod.yaml -f guard.yaml)
 status_of() { on_node n1 curl -s -m 5 -o /dev/null -w '%{http_code}' -H 'Host: shop.test' "$@" http://192.168.77.1/; }
-variable_is() { output_is "$2" laptop exec shop_web printenv "$1"; } # NAME VALUE
+variable_is() { output_is "$2" laptop exec shop_web sh -c "echo \$$1"; } # NAME VALUE
 
 start_lab 1 1
 make_cheap_repository "$work_dir/vault" "$work_dir/password"
@@ -79,7 +79,8 @@ check "behind the password" output_is 401 status_of
 RELEASE=guarded check "the same files are deployed again" laptop up -d "${guarded[@]}"
 echo ann:second >users
 RELEASE=next check "the password is replaced" laptop up -d "${guarded[@]}"
-check "an undo keeps the new one" output_matches "Keeping the present password of shop.test" laptop stack undo shop --yes
+entry=$(laptop stack history --all shop | grep -oE '\bd[0-9]+\b' | sort -V | tail -n 1)
+check "an undo keeps the new one" output_matches "Keeping the present password of shop.test" laptop stack undo shop "$entry" --yes
 check "with the earlier release" variable_is RELEASE guarded
 check "the new password works" within 20 output_is 200 status_of -u ann:second
 check "and the old one does not" output_is 401 status_of -u ann:first
