@@ -56,7 +56,8 @@ static char **list_forgotten_files(const Pb__RiskTerms *t, const Pb__Stack *old,
 static void add_risk(struct data_review *r, char *const *forgotten, char *const *ended_routes)
 {
 	sw_autofree char *files = review_join_names(forgotten);
-	sw_autofree char *routes = review_join_names(ended_routes);
+	sw_autofree char *routes =
+		ended_routes != NULL ? review_join_names(ended_routes) : sw_strdup("");
 	sw_autofree char *ending = sw_asprintf(", and ends the route%s %s",
 					       sw_strv_len(ended_routes) > 1 ? "s" : "", routes);
 	struct risk risk = {PB__RISK_KIND__RISK_MISSING_FILE, "", "",
