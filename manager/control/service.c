@@ -13,6 +13,7 @@
 #include "manager/control/backup/deploy_backup.h"
 #include "manager/control/container/secret_variables.h"
 #include "manager/control/data/take_over.h"
+#include "manager/control/deploy/way_back.h"
 #include "manager/control/image/image_tags.h"
 #include "manager/control/network/adopted_ports.h"
 #include "manager/control/network/database_ports.h"
@@ -641,6 +642,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 			       old->spec->name);
 	sw_automsg Pb__ServiceSpec *previous = msg_clone_with_unknown_fields(&old->prev_spec->base);
 
+	way_back_keep_guards(tx, previous, old, reply);
 	if ((rc = adopted_ports_narrow(c, stack, previous, reply, err)) != 0 ||
 	    (rc = ctl_check_ports_available(c, tx, old->id, previous, err)) != 0 ||
 	    (rc = allocator_check_fixed_addresses(leader_get_allocator(c->env.leader), tx, old->id,
@@ -681,7 +683,8 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 	id_reply->id = old->id;
 	if (r->rollback)
 		return roll_back(c, tx, old, id_reply, err)
-			       ?: service_risks_settle(c, tx, r->risk_terms, id_reply, err);
+			       ?: service_risks_settle_rollback(c, tx, r->risk_terms, id_reply,
+								err);
 	rc = narrow_and_check_spec(c, tx, adopted_ports_stack_name(c->env.store, old->stack_id),
 				   old->id, r->spec, id_reply, &spec, err);
 	if (rc != 0)

@@ -22,9 +22,10 @@ static struct ordered_map_key data_key(const char *name, uint64_t node_id)
 
 static int check_terms(const Pb__RiskTerms *t, struct sw_error *err)
 {
-	const size_t lengths[] = {
-		t->n_accepted,      t->n_images,      t->n_data,   t->n_carries,     t->n_files,
-		t->n_former_stacks, t->n_image_lines, t->n_access, t->n_backup_runs, t->n_loose, t->n_present_files};
+	const size_t lengths[] = {t->n_accepted,    t->n_images,       t->n_data,
+				  t->n_carries,     t->n_files,        t->n_former_stacks,
+				  t->n_image_lines, t->n_access,       t->n_backup_runs,
+				  t->n_loose,       t->n_present_files};
 	bool is_too_big = protobuf_c_message_get_packed_size(&t->base) > TERMS_MAX_BYTES;
 
 	for (size_t i = 0; i < SW_COUNT(lengths); i++)

@@ -310,14 +310,15 @@ static struct data_review make_plain_review(struct store_tx *tx, uint64_t stack_
 	return (struct data_review){.tx = tx, .stack = stack != NULL ? stack->name : ""};
 }
 
-int review_change(struct store_tx *tx, const Pb__RiskTerms *terms, bool is_scoped,
-		  Pb__IdReply *reply, struct sw_error *err)
+int review_change(struct store_tx *tx, struct change_terms change, Pb__IdReply *reply,
+		  struct sw_error *err)
 {
 	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, reply->id);
 	sw_auto(data_review) struct data_review r = make_plain_review(tx, service->stack_id);
 
-	r.terms = terms;
-	r.is_scoped = is_scoped;
+	r.terms = change.terms;
+	r.is_scoped = change.is_scoped;
+	r.goes_back = change.goes_back;
 	r.is_of_one_service = true;
 	r.warnings = &reply->warnings;
 	r.n_warnings = &reply->n_warnings;
@@ -327,6 +328,8 @@ int review_change(struct store_tx *tx, const Pb__RiskTerms *terms, bool is_scope
 	review_compare_containers(&r);
 	review_record_losses(&r);
 	review_add_warnings(&r, &reply->id, 1);
+	if (change.judge != NULL)
+		change.judge(&r, service);
 	if (review_refuse_certain(&r, err) != 0)
 		return err->code;
 	r.report->is_held = review_holds(&r);

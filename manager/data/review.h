@@ -26,7 +26,7 @@ struct data_review {
 	bool is_scoped;                     /* the caller may not learn of other projects' data */
 	bool offers_carry_data;             /* repeating the command with that option would help */
 	bool is_rollback;
-	bool goes_back;      /* it is a rollback of any kind, or returns to a saved release */
+	bool goes_back;         /* it is a rollback of any kind, or returns to a saved release */
 	bool is_of_one_service; /* such a change can carry no data */
 	bool renews_volumes;    /* the command asks for empty anonymous volumes */
 	char ***warnings;
@@ -108,11 +108,19 @@ bool review_holds(const struct data_review *r);
 int review_refuse_certain(const struct data_review *r, struct sw_error *err) SW_MUST_CHECK;
 /** Returns the report, which the caller frees. Without terms, it warns of the risks and returns NULL. */
 Pb__RiskReport *review_finish(struct data_review *r);
+/** Who changes a single service, and how. The first three are as in data_review. */
+struct change_terms {
+	const Pb__RiskTerms *terms;
+	bool is_scoped;
+	bool goes_back;
+	/* Adds the risks of other topics than data. May be NULL. */
+	void (*judge)(struct data_review *r, const Pb__Service *service);
+};
 /**
  * Takes all steps for a change to the service reply->id, and puts the outcome into `reply`. If its
- * report says that the call is held, the caller must drop the transaction. `terms` may be NULL.
+ * report says that the call is held, the caller must drop the transaction.
  */
-int review_change(struct store_tx *tx, const Pb__RiskTerms *terms, bool is_scoped,
-		  Pb__IdReply *reply, struct sw_error *err) SW_MUST_CHECK;
+int review_change(struct store_tx *tx, struct change_terms change, Pb__IdReply *reply,
+		  struct sw_error *err) SW_MUST_CHECK;
 /** Only keeps the records up to date, for a removal or an automatic rollback. `stack_id` may be 0. */
 void review_quietly(struct store_tx *tx, uint64_t stack_id);

@@ -69,6 +69,27 @@ static int tear_down(void **state)
 	return 0;
 }
 
+/* A dry run tells the keys of the risks. */
+static int apply_with_yes(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			  ProtobufCMessage *reply, struct sw_error *err)
+{
+	Pb__StackApplyRequest r = *(const Pb__StackApplyRequest *)m;
+	sw_automsg Pb__StackApplyReply *plan = new_stack_apply_reply();
+	Pb__RiskTerms terms = PB__RISK_TERMS__INIT;
+	uint64_t keys[8];
+
+	r.risk_terms = &terms;
+	r.dry_run = true;
+	if (ctl_tx_for_stack_apply(c, tx, &r.base, &plan->base, err) != 0)
+		return err->code;
+	for (; terms.n_accepted < plan->risk_report->n_risks && terms.n_accepted < SW_COUNT(keys);
+	     terms.n_accepted++)
+		keys[terms.n_accepted] = plan->risk_report->risks[terms.n_accepted]->key;
+	terms.accepted = keys;
+	r.dry_run = false;
+	return ctl_tx_for_stack_apply(c, tx, &r.base, reply, err);
+}
+
 /* Puts the review's warnings in `said`. */
 static int apply_and_review(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err)
@@ -76,7 +97,7 @@ static int apply_and_review(struct control *c, struct store_tx *tx, const Protob
 	sw_automsg Pb__StackApplyReply *review = new_stack_apply_reply();
 	sw_auto(data_review) struct data_review risks = {
 		.tx = tx, .warnings = &review->warnings, .n_warnings = &review->n_warnings};
-	int rc = ctl_tx_for_stack_apply(c, tx, m, reply, err) ?: review_begin(&risks, err);
+	int rc = apply_with_yes(c, tx, m, reply, err) ?: review_begin(&risks, err);
 
 	if (rc == 0)
 		rc = ctl_review_volume_policies(&risks, ((const Pb__StackApplyRequest *)m)->spec,

@@ -603,7 +603,7 @@ static void do_check_stranded_data(char *args)
 	struct sw_error err;
 
 	reply->id = parse_id(&args);
-	assert_int_equal(review_change(tx, NULL, false, reply, &err), 0);
+	assert_int_equal(review_change(tx, (struct change_terms){0}, reply, &err), 0);
 	const char *warning = reply->n_warnings > 0 ? reply->warnings[0] : NULL;
 
 	show(warning ?: "");

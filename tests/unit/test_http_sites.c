@@ -4,7 +4,7 @@
  * Follows routes from a stack file to what the nodes are sent. The transcripts are in
  * tests/data/http_sites. Node n1 serves HTTP, and n2 does not.
  *
- *	deploy STACK YAML    deploys and prunes
+ *	deploy STACK YAML    deploys and prunes, and says yes to each risk
  *	rm STACK
  *	down STACK           removes it, and ends its tasks, so that it can be deployed again
  *	rm-service SERVICE
@@ -29,7 +29,7 @@
 #include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
-#include "tests/unit/control_fixture.h"
+#include "tests/unit/yes_fixture.h"
 
 enum { N_NODES = 2 };
 
@@ -192,18 +192,25 @@ static void do_deploy(char *args)
 					  .files = (const char *[]){"stack.yml"},
 					  .n_files = 1};
 	sw_auto(compose_result) struct compose_result file = {0};
-	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
+	sw_automsg Pb__StackApplyReply *reply = NULL;
+	Pb__StackApplyRequest r = PB__STACK_APPLY_REQUEST__INIT;
 	FILE *f = fopen("stack.yml", "w");
 
 	assert_true(f != NULL && fputs(args, f) >= 0 && fclose(f) == 0);
-	if (compose_load(&options, &file) != 0) {
+	int rc = compose_load(&options, &file);
+
+	r.spec = file.spec;
+	r.prune = true;
+	if (rc != 0) {
 		say(sw_strndup(file.diagnostics, strcspn(file.diagnostics, "\n")));
-	} else if (try_deploy(world, file.spec, true, false, reply) != 0) {
+	} else if (deploy_with_yes(world, &r, &reply) != 0) {
 		say(sw_asprintf("%s: %s", compose_position_for_error(&file, world->err.msg) ?: "",
 				world->err.msg));
 	} else {
 		for (size_t i = 0; i < reply->n_warnings; i++)
 			say(sw_asprintf("warning: %s", reply->warnings[i]));
+		for (size_t i = 0; i < reply->risk_report->n_risks; i++)
+			say(sw_asprintf("risk: %s", reply->risk_report->risks[i]->text));
 	}
 	assert_int_equal(unlink("stack.yml"), 0);
 }

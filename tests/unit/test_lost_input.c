@@ -3,6 +3,7 @@
 /* Tests the risks of a forgotten .env or -f, from the files to the leader's verdict. */
 #include "cli/compose/compose.h"
 #include "tests/unit/risk_fixture.h"
+#include "tests/unit/yes_fixture.h"
 
 #define DB_WITH(settings) "services: {db: {image: app, " settings "}}"
 #define PASSWORD          DB_WITH("environment: [\"PASS=${PW}\"]")
@@ -68,7 +69,7 @@ static void load(struct checkout *c, struct compose_result *ret)
 static const char *deploy_checkout(struct checkout c)
 {
 	sw_auto(compose_result) struct compose_result files = {0};
-	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
+	sw_automsg Pb__StackApplyReply *reply = NULL;
 	Pb__StackApplyRequest r = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__RiskTerms terms = PB__RISK_TERMS__INIT;
 
@@ -79,7 +80,7 @@ static const char *deploy_checkout(struct checkout c)
 	r.dry_run = c.is_plan;
 	r.unselected = files.omitted_services;
 	r.n_unselected = sw_strv_len(files.omitted_services);
-	if (handle_request(w, ctl_tx_for_stack_apply, &r, reply) != 0)
+	if (deploy_with_yes(w, &r, &reply) != 0)
 		fail_msg("%s", w->err.msg);
 	settle();
 	sw_buf_reset(&said);

@@ -8,7 +8,7 @@
 #include "proto/data/volume_group.h"
 #include "proto/format_version.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/control_fixture.h"
+#include "tests/unit/yes_fixture.h"
 
 #define SERVICE(name)                                                                             \
 	"services { name: \"shop_" name "\" replicas: 1 task { container { image: \"db\" mounts " \
@@ -125,16 +125,19 @@ static const char *deploy_as(bool knows_key, const char *text)
 		sw_asprintf("prune: true risk_terms { } spec { name: \"shop\" %s }", text);
 	sw_automsg Pb__StackApplyRequest *r =
 		msg_text_read(&pb__stack_apply_request__descriptor, whole);
-	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
+	sw_automsg Pb__StackApplyReply *reply = NULL;
 
 	r->knows_project_standby = knows_key;
-	if (handle_request(w, ctl_tx_for_stack_apply, r, reply) != 0)
+	if (deploy_with_yes(w, r, &reply) != 0)
 		return w->err.msg;
 	start_tasks();
 	start_tasks(); /* the successors of those that have stopped */
 	sw_buf_reset(&said);
 	for (size_t i = 0; i < reply->n_warnings; i++)
 		sw_buf_addf(&said, "%s\n", reply->warnings[i]);
+	for (size_t i = 0; i < reply->risk_report->n_risks; i++)
+		sw_buf_addf(&said, "%s; %s\n", reply->risk_report->risks[i]->text,
+			    reply->risk_report->risks[i]->advice);
 	return sw_buf_str(&said);
 }
 
@@ -262,7 +265,7 @@ static void only_a_client_that_knows_the_key_ends_the_standby(void **state)
 	assert_string_equal(deploy_as(/* knows_key */ false, SHOP), "");
 	assert_int_equal(group_of("shop_rows")->policy->standby_every_ms, 10000);
 	assert_int_equal(group_of("shop_rows")->policy->max_pause_ms, 9000);
-	assert_has(deploy(SHOP), "this ends the standby of shop_rows: to undo that, deploy a file "
+	assert_has(deploy(SHOP), "this ends the standby of shop_rows; to keep that, deploy a file "
 				 "that has x-swarm-standby");
 	assert_null(group_find_standby(group_of("shop_rows")));
 }

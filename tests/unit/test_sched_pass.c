@@ -564,11 +564,13 @@ static void a_warning_names_the_first_volume_whose_node_is_excluded_by_constrain
 
 	(void)state;
 	put_service(1, "container { " MOUNT("photos{{.Task.Slot}}") "} " ON_N1, "");
-	assert_int_equal(review_change(fixture.tx, NULL, false, r, &(struct sw_error){0}), 0);
+	assert_int_equal(
+		review_change(fixture.tx, (struct change_terms){0}, r, &(struct sw_error){0}), 0);
 	assert_int_equal(r->n_warnings, 0);
 	PUT(VOLUME_COPY, 1, "name: photos1 node_id: 2");
 	PUT(VOLUME_COPY, 2, "name: photos2 node_id: 2");
-	assert_int_equal(review_change(fixture.tx, NULL, false, r, &(struct sw_error){0}), 0);
+	assert_int_equal(
+		review_change(fixture.tx, (struct change_terms){0}, r, &(struct sw_error){0}), 0);
 	assert_int_equal(r->n_warnings, 1);
 	assert_non_null(strstr(r->warnings[0], "exclude n2, which holds volume \"photos1\""));
 }

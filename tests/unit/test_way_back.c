@@ -1,6 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests that no guard, backup or standby ends without a yes, and that going back keeps them all. */
+#include "manager/control/route/route_warnings.h"
 #include "tests/unit/risk_fixture.h"
 
 #define APP(name, settings, version) \
@@ -91,6 +92,28 @@ static void a_route_that_loses_a_guard_is_a_risk(void **state)
 	assert_has(plan("", APP("shop_new", OPEN, "1")), "lost-guard");
 	assert_no_risk(plan("", WEB("", "1")));
 	assert_no_risk(plan("", WEB(ROUTE(LOGIN), "1") APP("shop_login", "", "1")));
+}
+
+static void a_key_does_not_learn_whose_route_it_opens(void **state)
+{
+	(void)state;
+	apply("", WEB(ENABLED LABEL("http.middlewares.m.compress", "true") OFFICE, "1"));
+	deploy_with("", "", "blog", APP("blog_web", SERVED("b.com") USES("r", "m"), "1"));
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+	Pb__ServiceSpec *spec = ((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE,
+							      find_service(w, "shop_web")->id))
+					->spec;
+	sw_auto(data_review) struct data_review r = {.tx = tx, .stack = "shop", .is_scoped = true};
+
+	for (size_t i = 0; i < spec->n_labels; i++)
+		if (strstr(spec->labels[i]->key, "ipallowlist") != NULL)
+			msg_set_str(&spec->labels[i]->key, "unread");
+	assert_int_equal(review_begin(&r, &w->err), 0);
+	route_risks_add(&r);
+	assert_int_equal(r.report->n_risks, 1);
+	assert_has(r.report->risks[0]->text, "a route of another project loses the guard");
+	assert_string_equal(r.report->risks[0]->service, "");
+	store_tx_free(tx);
 }
 
 static void so_are_backups_that_end(void **state)
@@ -260,6 +283,50 @@ static void a_saved_release_keeps_them_too(void **state)
 
 /* ---- a single service ---- */
 
+/* Returns the warnings and risks of an update to the first service of `services`, or of a rollback. */
+static const char *change_service(const char *name, const char *services)
+{
+	sw_automsg Pb__StackSpec *stack =
+		msg_text_read(&pb__stack_spec__descriptor, services ?: "");
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+	Pb__ServiceUpdateRequest r = PB__SERVICE_UPDATE_REQUEST__INIT;
+	Pb__RiskTerms terms = PB__RISK_TERMS__INIT;
+
+	r.id = find_service(w, name)->id;
+	r.rollback = services == NULL;
+	r.spec = r.rollback ? NULL : stack->services[0];
+	r.risk_terms = &terms;
+	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &r, reply), 0);
+	settle();
+	sw_buf_reset(&said);
+	remember(reply->warnings, reply->n_warnings);
+	for (size_t i = 0; i < reply->risk_report->n_risks; i++)
+		sw_buf_addf(&said, "%s\n", risk_code(reply->risk_report->risks[i]->kind));
+	return sw_buf_str(&said);
+}
+
+static void a_single_service_is_judged_alike(void **state)
+{
+	(void)state;
+	apply("", WEB(SERVED("a.com") USES("r", "m") OFFICE, "1") STANDBY("va")
+			  SERVICE("shop_db", VOLUME_AT("va", "/data") VOLUME_AT("vb", "/logs")));
+	assert_has(change_service("shop_web", WEB(SERVED("a.com") OFFICE, "1")), "lost-guard");
+	assert_int_equal(rule_of("shop_web", "")->n_sources, 1);
+	assert_has(change_service("shop_db", SERVICE("shop_db", VOLUME_AT("vb", "/logs"))),
+		   "lost-protection");
+}
+
+static void a_service_rollback_keeps_a_guard(void **state)
+{
+	(void)state;
+	apply("", WEB(OPEN, "1"));
+	apply("", WEB(ROUTE(ALLOW), "2"));
+	assert_string_equal(change_service("shop_web", NULL),
+			    "the rollback keeps the present list of allowed addresses of a.com\n");
+	assert_version("V=1");
+	assert_int_equal(rule_of("shop_web", "")->n_sources, 1);
+}
+
 static void fail_new_tasks(const char *service)
 {
 	const Pb__Service *s = find_service(w, service);
@@ -300,6 +367,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		CASE(a_route_that_loses_a_guard_is_a_risk),
+		CASE(a_key_does_not_learn_whose_route_it_opens),
 		CASE(so_are_backups_that_end),
 		CASE(a_rollback_keeps_a_password),
 		CASE(a_rollback_keeps_a_login_with_all_that_it_needs),
@@ -312,6 +380,8 @@ int main(void)
 		CASE(a_rollback_keeps_backups_and_standbys),
 		CASE(a_volume_that_returns_gets_the_protection_of_its_successor),
 		CASE(a_saved_release_keeps_them_too),
+		CASE(a_single_service_is_judged_alike),
+		CASE(a_service_rollback_keeps_a_guard),
 		CASE(an_update_that_adds_a_guard_and_fails_leaves_the_guard),
 	};
 

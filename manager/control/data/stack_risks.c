@@ -6,6 +6,7 @@
 #include "manager/control/data/take_over.h"
 #include "manager/control/deploy/obstacles.h"
 #include "manager/control/operator/scoped_writes.h"
+#include "manager/control/route/route_warnings.h"
 #include "manager/store/features.h"
 #include "manager/volumes/carry_plan.h"
 #include "proto/deploy/plan.h"
@@ -186,10 +187,18 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 	return 0;
 }
 
-int service_risks_settle(struct control *c, struct store_tx *tx, const Pb__RiskTerms *terms,
-			 Pb__IdReply *reply, struct sw_error *err)
+static void judge_protections(struct data_review *r, const Pb__Service *service)
 {
-	if (review_change(tx, terms, c->writer != NULL && c->writer->is_scoped, reply, err) != 0)
+	route_risks_add(r);
+	ctl_review_service_protection(r, service);
+}
+
+static int settle(struct control *c, struct store_tx *tx, struct change_terms change,
+		  Pb__IdReply *reply, struct sw_error *err)
+{
+	change.is_scoped = c->writer != NULL && c->writer->is_scoped;
+	change.judge = judge_protections;
+	if (review_change(tx, change, reply, err) != 0)
 		return err->code;
 	if (!stack_risks_have_held(&reply->base))
 		return 0;
@@ -197,6 +206,19 @@ int service_risks_settle(struct control *c, struct store_tx *tx, const Pb__RiskT
 		return err->code;
 	store_tx_clear(tx);
 	return 0;
+}
+
+int service_risks_settle(struct control *c, struct store_tx *tx, const Pb__RiskTerms *terms,
+			 Pb__IdReply *reply, struct sw_error *err)
+{
+	return settle(c, tx, (struct change_terms){terms}, reply, err);
+}
+
+int service_risks_settle_rollback(struct control *c, struct store_tx *tx,
+				  const Pb__RiskTerms *terms, Pb__IdReply *reply,
+				  struct sw_error *err)
+{
+	return settle(c, tx, (struct change_terms){terms, .goes_back = true}, reply, err);
 }
 
 bool stack_risks_have_held(const ProtobufCMessage *reply)

@@ -12,5 +12,9 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err) SW_MUST_CHECK
 /** Does all that for the change to the service reply->id. Call it last. `terms` may be NULL. */
 int service_risks_settle(struct control *c, struct store_tx *tx, const Pb__RiskTerms *terms,
 			 Pb__IdReply *reply, struct sw_error *err) SW_MUST_CHECK;
+/** The same for its rollback, which no guard or backup may stop. */
+int service_risks_settle_rollback(struct control *c, struct store_tx *tx,
+				  const Pb__RiskTerms *terms, Pb__IdReply *reply,
+				  struct sw_error *err) SW_MUST_CHECK;
 /** Whether `reply` is that of a change which was held for its risks. */
 bool stack_risks_have_held(const ProtobufCMessage *reply);

@@ -10,6 +10,7 @@
 #include "manager/data/companion_pool.h"
 #include "manager/data/review.h"
 #include "manager/volumes/left_out.h"
+#include "proto/msg_merge.h"
 #include "proto/standby/sync_state.h"
 
 /* The services as `tx` has them, and the policies of the stack that is being deployed. */
@@ -313,12 +314,24 @@ static void warn_about_scattered_data(const struct sw_strmap *sources, const Pb_
 	}
 }
 
+static bool changes_mounts(const struct store *store, const Pb__Service *s)
+{
+	const Pb__Service *old = store_service(store, s->id);
+
+	if (old == NULL)
+		return false;
+	const Pb__ContainerSpec *was = old->spec->task->container, *is = s->spec->task->container;
+
+	return !msg_lists_equal_unordered((ProtobufCMessage *const *)was->mounts, was->n_mounts,
+					  (ProtobufCMessage *const *)is->mounts, is->n_mounts);
+}
+
 void ctl_review_service_protection(struct data_review *review, const Pb__Service *s)
 {
 	const struct store *store = store_tx_get_store(review->tx);
 	const Pb__Stack *stack = store_stack(store, s->stack_id);
 
-	if (stack == NULL || stack->n_volume_policies == 0 || s->one_off)
+	if (stack == NULL || stack->n_volume_policies == 0 || !changes_mounts(store, s))
 		return;
 	struct store_tx *unchanged = store_tx_new(store, store_tx_now(review->tx));
 	struct view before = {unchanged, stack, .pool.tx = unchanged, .review = review};
