@@ -159,6 +159,16 @@ static char **add_files(char **list, char *const *files, size_t n, char *const *
 	return list;
 }
 
+/* Most projects with a profile never deploy it. */
+static bool leaves_out_deployed_service(const struct data_review *r)
+{
+	for (size_t i = 0; r->unselected != NULL && i < r->unselected->n_entries; i++)
+		if (store_tx_find_by_name(r->tx, PB__KIND__KIND_SERVICE,
+					  r->unselected->entries[i].key) != NULL)
+			return true;
+	return false;
+}
+
 /*
  * A deploy of some services leaves the others as their files made them, so those stay on record. A
  * file that only a one-off task or an idle deploy had is nothing that later deploys could forget.
@@ -167,7 +177,7 @@ static char **list_next_files(const struct data_review *r, const Pb__Stack *old,
 			      char *const *forgotten, bool has_changed)
 {
 	const Pb__RiskTerms *t = r->terms;
-	bool is_partial = r->unselected != NULL && r->unselected->n_entries > 0;
+	bool is_partial = (t != NULL && t->one_off != NULL) || leaves_out_deployed_service(r);
 	bool names_files = t != NULL && t->n_files > 0;
 	char **files = NULL;
 
