@@ -12,7 +12,7 @@
 #include "proto/data/volume_group.h"
 #include "proto/format_features.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/control_fixture.h"
+#include "tests/unit/yes_fixture.h"
 
 #define VOLUME(name) "mounts { type: MOUNT_VOLUME source: \"" name "\" target: \"/" name "\" } "
 #define ANONYMOUS    "mounts { type: MOUNT_VOLUME target: \"/lib/pg/data\" } "
@@ -67,27 +67,6 @@ static int tear_down(void **state)
 	sw_buf_fini(&said);
 	said = (struct sw_buf)SW_BUF_INIT(8192);
 	return 0;
-}
-
-/* A dry run tells the keys of the risks. */
-static int apply_with_yes(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			  ProtobufCMessage *reply, struct sw_error *err)
-{
-	Pb__StackApplyRequest r = *(const Pb__StackApplyRequest *)m;
-	sw_automsg Pb__StackApplyReply *plan = new_stack_apply_reply();
-	Pb__RiskTerms terms = PB__RISK_TERMS__INIT;
-	uint64_t keys[8];
-
-	r.risk_terms = &terms;
-	r.dry_run = true;
-	if (ctl_tx_for_stack_apply(c, tx, &r.base, &plan->base, err) != 0)
-		return err->code;
-	for (; terms.n_accepted < plan->risk_report->n_risks && terms.n_accepted < SW_COUNT(keys);
-	     terms.n_accepted++)
-		keys[terms.n_accepted] = plan->risk_report->risks[terms.n_accepted]->key;
-	terms.accepted = keys;
-	r.dry_run = false;
-	return ctl_tx_for_stack_apply(c, tx, &r.base, reply, err);
 }
 
 /* Puts the review's warnings in `said`. */

@@ -13,7 +13,7 @@
 #include "proto/data/volume_group.h"
 #include "proto/format_features.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/control_fixture.h"
+#include "tests/unit/yes_fixture.h"
 
 #define VOLUME(name) "mounts { type: MOUNT_VOLUME source: \"" name "\" target: \"/" name "\" } "
 #define SERVICE(name, replicas, container)                                                    \
@@ -120,7 +120,7 @@ static int send_deploy(build_tx_fn build, const char *options, const char *spec,
 
 static bool is_held_with(const char *spec, const char *terms)
 {
-	if (send_deploy(ctl_tx_for_stack_apply, "", spec, terms) != 0)
+	if (send_deploy(apply_with_yes, "", spec, terms) != 0)
 		fail_msg("%s", w->err.msg);
 	assert_int_equal(reply->risk_report->wants_backup, stack_risks_have_held(&reply->base));
 	return reply->risk_report->wants_backup;

@@ -8,7 +8,7 @@
 #include "proto/format_version.h"
 #include "proto/standby/sync_state.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/control_fixture.h"
+#include "tests/unit/yes_fixture.h"
 
 #define G1           "1073741824"
 #define G2           "2147483648"
@@ -91,7 +91,7 @@ static const char *deploy(const char *text)
 		msg_text_read(&pb__stack_apply_request__descriptor, whole);
 	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
 
-	if (handle_request(w, ctl_tx_for_stack_apply, r, reply) != 0)
+	if (handle_request(w, apply_with_yes, r, reply) != 0)
 		return w->err.msg;
 	sw_buf_reset(&said);
 	for (size_t i = 0; i < reply->n_notes; i++)

@@ -150,6 +150,16 @@ static void judge_input(struct deployment *d)
 	review_input(&d->review, d->stack_id, d->reply->changed, ended_routes);
 }
 
+/* Nobody is told to add --yes to a change that would then be refused. */
+static int prefer_final_refusal(struct control *c, struct store_tx *tx, struct sw_error *err)
+{
+	struct sw_error final;
+
+	if (ctl_check_tx(c, tx, &final) != 0)
+		*err = final;
+	return err->code;
+}
+
 int stack_risks_finish(struct deployment *d, struct sw_error *err)
 {
 	review_compare_containers(&d->review);
@@ -163,7 +173,7 @@ int stack_risks_finish(struct deployment *d, struct sw_error *err)
 	bool has_consent = d->is_rollback || d->is_release;
 
 	if (!has_consent && !d->request->dry_run && review_refuse_certain(&d->review, err) != 0)
-		return err->code;
+		return prefer_final_refusal(d->control, d->tx, err);
 	obstacles_find(d);
 	bool is_obstructed = d->terms.holds && d->review.report->n_obstacles > 0;
 	bool is_held = !d->request->dry_run && (is_obstructed || review_holds(&d->review));
@@ -199,7 +209,7 @@ static int settle(struct control *c, struct store_tx *tx, struct change_terms ch
 	change.is_scoped = c->writer != NULL && c->writer->is_scoped;
 	change.judge = judge_protections;
 	if (review_change(tx, change, reply, err) != 0)
-		return err->code;
+		return prefer_final_refusal(c, tx, err);
 	if (!stack_risks_have_held(&reply->base))
 		return 0;
 	if (ctl_check_tx(c, tx, err) != 0)
