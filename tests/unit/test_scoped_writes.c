@@ -374,9 +374,26 @@ static const struct widening {
 	 "the data in shop_d without the limit \"keep last >= 30\""},
 };
 
+/* Says yes if the deploy ends a backup or a standby. */
 static int deploy_as(struct world *w, enum rpc_role role, struct deploy d)
 {
-	return deploy_web(w, role, d.edit, d.rest_of_stack);
+	int rc = deploy_web(w, role, d.edit, d.rest_of_stack);
+
+	if (rc == 0 || strstr(w->err.msg, "add --yes") == NULL)
+		return rc;
+	sw_autofree char *request =
+		sw_asprintf("prune: true spec { name: shop services { %s } %s }",
+			    web_with(d.edit, ""), d.rest_of_stack);
+	sw_auto(sw_buf) struct sw_buf keys = SW_BUF_INIT(4096);
+
+	MUST(w, role, "StackApply", "%s risk_terms {}", request);
+	sw_automsg Pb__StackApplyReply *held =
+		msg_text_read(&pb__stack_apply_reply__descriptor, last_reply);
+
+	for (size_t i = 0; i < held->risk_report->n_risks; i++)
+		sw_buf_addf(&keys, "accepted: %s ",
+			    sw_id_format(held->risk_report->risks[i]->key).text);
+	return call_as(w, role, "StackApply", "%s risk_terms { %s }", request, sw_buf_str(&keys));
 }
 
 static void take_down(struct world *w, enum rpc_role role)
