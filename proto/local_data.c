@@ -248,9 +248,14 @@ bool service_keeps_anonymous_volume(const Pb__Service *service)
 static void add_anonymous_volumes(struct ties *ties, const Pb__Service *service,
 				  const Pb__TaskSpec *spec, uint32_t slot_number)
 {
-	static const enum hold holds[] = {[ANONYMOUS_DISCARD] = HOLD_NONE,
-					  [ANONYMOUS_KEEP] = HOLD_SOFT,
-					  [ANONYMOUS_WAIT] = HOLD_HARD};
+	const enum hold holds[] = {
+		[ANONYMOUS_DISCARD] = HOLD_NONE,
+		[ANONYMOUS_KEEP] = HOLD_SOFT,
+		[ANONYMOUS_WAIT] = HOLD_HARD,
+		/* Under this policy, nodes report only the targets of written volumes. */
+		[ANONYMOUS_WAIT_IF_WRITTEN] =
+			service->n_anonymous_targets > 0 ? HOLD_HARD : HOLD_NONE,
+	};
 	enum hold hold = holds[anonymous_policy_of(service->spec->labels, service->spec->n_labels)];
 	const struct volume_slot slot = {service->id, slot_number,
 					 spec->anonymous_volume_generation};
@@ -384,6 +389,11 @@ enum hold tie_hold_at_risk(const Pb__Service *service, uint32_t slot, const char
 	return hold == HOLD_NONE && service != NULL && sw_streq(tie_noun(name), "volume")
 		       ? HOLD_HARD
 		       : hold;
+}
+
+enum hold tie_hold_of_copy(const Pb__VolumeCopy *copy, enum hold hold)
+{
+	return hold == HOLD_SOFT && copy->is_written ? HOLD_HARD : hold;
 }
 
 char *tie_name_for_anonymous_volumes(uint64_t service_id)

@@ -79,6 +79,8 @@ enum hold tie_hold_on_slot(const Pb__Service *service, uint32_t slot, const char
  * used counts even if the spec no longer mounts it, because a rollback would need it.
  */
 enum hold tie_hold_at_risk(const Pb__Service *service, uint32_t slot, const char *name);
+/** Raises a tie's `hold` for one node's copy: a host path that a task has written to holds it firmly. */
+enum hold tie_hold_of_copy(const Pb__VolumeCopy *copy, enum hold hold);
 /** Returns the name of the tie for a service's anonymous volumes. The caller frees it. */
 char *tie_name_for_anonymous_volumes(uint64_t service_id);
 /** Whether `name` is such a name, which is not that of any one volume. */

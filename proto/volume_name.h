@@ -12,8 +12,9 @@
 struct volume_slot {
 	uint64_t service_id;
 	uint32_t number;
-	uint64_t generation; /* TaskSpec.anonymous_volume_generation */
-	uint64_t name_hash;  /* sw_hash_str of the service's name */
+	uint64_t generation;     /* TaskSpec.anonymous_volume_generation */
+	uint64_t name_hash;      /* sw_hash_str of the service's name */
+	bool keeps_only_written; /* a volume is its container's alone until it has been written to */
 };
 
 /** Returns anon-SERVICE-NUMBER, the name of the slot's volume at `target`. The caller frees it. */

@@ -8,6 +8,7 @@
 #include "base/str.h"
 #include "proto/container.h"
 #include "proto/data/anonymous_volumes.h"
+#include "proto/local_data.h"
 #include "proto/msg.h"
 
 /* A task waits for another for that task's grace period, if it sets one, and this much longer. */
@@ -59,6 +60,70 @@ static void add_anonymous_targets(const struct task *t, const struct rt_data *fo
 	}
 }
 
+static bool is_unbound(const struct rt_data *found, size_t mount_index)
+{
+	for (size_t i = 0; i < found->n_unbound_mounts; i++)
+		if (found->unbound_mounts[i] == mount_index)
+			return true;
+	return false;
+}
+
+/* A host path that must exist may be a database, or a configuration that every node has. */
+static void watch_for_writes(const struct task *t, const struct rt_data *found)
+{
+	const Pb__TaskAssignment *a = t->assignment;
+	Pb__ServiceSpec spec = {.name = a->service_name,
+				.labels = a->service_labels,
+				.n_labels = a->n_service_labels};
+	const Pb__Service service = {.id = a->task->service_id, .spec = &spec};
+	sw_auto(ties) struct ties ties = ties_of_task(&service, t->revision->task, a->task);
+	struct rt_watch watch = {.positions = sw_new_n(uint32_t, ties.n + 1),
+				 .since_ms = a->task->created_ms,
+				 .slot = task_data_slot(t)};
+	size_t n_paths = 0;
+
+	for (size_t i = 0; i < ties.n; i++) {
+		const struct tie *tie = &ties.items[i];
+
+		if (tie->kind != TIE_EXISTING_PATH || tie->hold != HOLD_SOFT ||
+		    is_unbound(found, tie->mount_index))
+			continue;
+		/* Any other name is that of a volume on a local disk. */
+		sw_autofree char *path =
+			*tie->name == '/'
+				? sw_strdup(tie->name)
+				: sw_asprintf("%s/%s/_data", found->volumes_dir, tie->name);
+
+		watch.paths = sw_strv_add(watch.paths, path);
+		watch.positions[n_paths++] = (uint32_t)tie->mount_index;
+	}
+	rt_watch_writes(t->container, watch);
+}
+
+/* Returns whether the task's data has been written to for the first time. */
+static bool learn_of_writes(struct task *t)
+{
+	const struct rt_data *found = data_of(t);
+	Pb__TaskData *data = t->status.data;
+
+	if (found == NULL || !rt_poll_writes(t->container))
+		return false;
+	while (data->n_anonymous_targets > 0)
+		free(data->anonymous_targets[--data->n_anonymous_targets]);
+	add_anonymous_targets(t, found, data);
+	free(data->written_mounts);
+	data->n_written_mounts = found->n_written_mounts;
+	data->written_mounts = sw_new_n(uint32_t, found->n_written_mounts + 1);
+	for (size_t i = 0; i < found->n_written_mounts; i++)
+		data->written_mounts[i] = found->written_mounts[i];
+	return true;
+}
+
+bool task_data_refresh(struct task *t)
+{
+	return t->status.data != NULL ? learn_of_writes(t) : task_data_learn(t);
+}
+
 bool task_data_learn(struct task *t)
 {
 	const struct rt_data *found = t->status.data == NULL ? data_of(t) : NULL;
@@ -86,6 +151,7 @@ bool task_data_learn(struct task *t)
 	t->status.data = msg_clone_of(Pb__TaskData, &data);
 	add_anonymous_targets(t, found, t->status.data);
 	task_project_describe(t, t->status.data);
+	watch_for_writes(t, found);
 	return true;
 }
 
@@ -105,13 +171,13 @@ char *task_data_notice(const struct task *t)
 struct volume_slot task_data_slot(const struct task *t)
 {
 	const Pb__TaskAssignment *a = t->assignment;
+	enum anonymous_policy policy = anonymous_policy_of(a->service_labels, a->n_service_labels);
 
-	if (a->task->job_run != 0 || task_is_standalone(t) ||
-	    anonymous_policy_of(a->service_labels, a->n_service_labels) == ANONYMOUS_DISCARD)
+	if (a->task->job_run != 0 || task_is_standalone(t) || policy == ANONYMOUS_DISCARD)
 		return (struct volume_slot){0};
-	return (struct volume_slot){a->task->service_id, a->task->slot,
-				    t->revision->task->anonymous_volume_generation,
-				    sw_hash_str(a->service_name)};
+	return (struct volume_slot){
+		a->task->service_id, a->task->slot, t->revision->task->anonymous_volume_generation,
+		sw_hash_str(a->service_name), policy == ANONYMOUS_WAIT_IF_WRITTEN};
 }
 
 /* Returns 0 if the task never ran. A restarted agent may know that only from the managers. */
@@ -150,10 +216,13 @@ uint64_t task_data_predecessor(const struct task *t)
 void task_data_prepare_removal(const struct task *t)
 {
 	const struct volume_slot slot = task_data_slot(t);
+	bool is_latest = task_data_predecessor(t) == t->id;
 
+	if (slot.keeps_only_written && !is_latest) /* the slot has taken what it wants */
+		return;
 	if (slot.service_id != 0 ||
 	    (task_is_standalone(t) && !t->revision->task->standalone->auto_remove))
-		rt_keep_volumes(t->container, task_data_predecessor(t) == t->id ? &slot : NULL);
+		rt_keep_volumes(t->container, is_latest ? &slot : NULL);
 }
 
 /* ---- waiting for a stopping task ---- */

@@ -8,6 +8,8 @@
  * that was taken over, finding out takes time, so call this again later.
  */
 bool task_data_learn(struct task *t);
+/** Likewise, but also adds later first writes. Call it every few seconds, and report the status if it returns true. */
+bool task_data_refresh(struct task *t);
 /** What the user should know about the running task's data, or "". The caller frees it. */
 char *task_data_notice(const struct task *t);
 /** The slot that keeps the task's anonymous volumes. Its service_id is 0 if they are not kept. */

@@ -145,7 +145,7 @@ bool task_check_for_stall(struct task *t)
 	sw_autofree char *reason = NULL;
 
 	sidecar_claim_project_files(t);
-	if (task_data_learn(t))
+	if (task_data_refresh(t))
 		t->env->on_status(t->env->arg, &t->status);
 	if (task_is_woken_by(t, WAKE_BY_POLL) || t->request.must_retry)
 		return true;

@@ -259,7 +259,7 @@ static void keep_host_path(struct plan *p, const struct compose_result *files, P
 static bool keeps_anonymous_volumes(const Pb__ServiceSpec *s)
 {
 	return s->mode <= PB__SERVICE_MODE__GLOBAL &&
-	       anonymous_policy_of(s->labels, s->n_labels) != ANONYMOUS_DISCARD;
+	       anonymous_policy_keeps_all(anonymous_policy_of(s->labels, s->n_labels));
 }
 
 static int add_anonymous_volume(struct plan *p, const Pb__ServiceSpec *s, uint32_t slot,

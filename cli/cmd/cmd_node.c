@@ -319,7 +319,8 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 		for (size_t k = 0; copy->node_id == n->id && k < copy->n_users; k++) {
 			const Pb__VolumeUser *u = copy->users[k];
 			const Pb__Service *s = cli_find_by_id(&services, u->service_id);
-			enum hold hold = tie_hold_at_risk(s, u->slot, copy->name);
+			enum hold hold =
+				tie_hold_of_copy(copy, tie_hold_at_risk(s, u->slot, copy->name));
 
 			/* The last user may be a replica that has been scaled away since. */
 			if (hold > firmest && u->slot != 0) {

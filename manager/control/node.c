@@ -8,8 +8,9 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/sched/holders.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/row.h"
+#include "proto/data/held_data.h"
 #include "proto/data/volume_group.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
@@ -91,27 +92,23 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 	store_tx_create(tx, PB__KIND__KIND_REVOCATION, revocation);
 }
 
-static bool is_held_elsewhere(const struct control *c, const struct store_tx *tx, const char *name,
-			      uint64_t node_id)
+static bool is_reported_empty(const Pb__Node *node, const char *name)
 {
-	for (const Pb__Node *n = NULL;
-	     (n = holders_next(leader_get_scheduler(c->env.leader), name, n)) != NULL;)
-		if (n->id != node_id && claims_has(tx, n, name))
-			return claims_are_heeded(c->env.store);
-	return false;
+	const Pb__HeldData *item = held_data_find(node, name);
+
+	return item != NULL && item->is_empty && !item->is_gone;
 }
 
 /*
  * A VolumeCopy record says that a node has data for a volume. This function deletes the records of
- * a node that is being removed, so that tasks stop waiting for the node's data. Unless `force` is
- * set, the function fails if a service still uses any of the volumes.
+ * a node that is being removed, except for those of written data that a task needs: that task goes on
+ * waiting. Unless `force` is set, the function fails if a service still uses any of the volumes.
  */
 static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *node,
 				bool force, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf volumes_in_use = SW_BUF_INIT(400);
 	struct store_iter it = {0};
-	bool some_wait = false, some_start_empty = false;
 	int rc = 0;
 
 	for (const struct store_object *object;
@@ -129,35 +126,34 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 		if (copy->node_id != node->id)
 			continue;
 		for (size_t i = 0; !copy->unchanged && i < copy->n_users; i++)
-			used |= tie_hold_at_risk(
-					store_service(c->env.store, copy->users[i]->service_id),
-					copy->users[i]->slot, copy->name) == HOLD_HARD;
+			used |= tie_hold_of_copy(
+					copy,
+					tie_hold_at_risk(store_service(c->env.store,
+								       copy->users[i]->service_id),
+							 copy->users[i]->slot, copy->name)) ==
+				HOLD_HARD;
 		if (used)
 			sw_buf_addf(&volumes_in_use, "%s%s (used by %s)",
 				    volumes_in_use.len > 0 ? ", " : "", copy->name,
 				    copy->last_user);
 		/* Tasks go on waiting for data that a promotion or a restore can bring back. */
 		if (g != NULL && (group_has_complete_mirror(g) || group_sync(g)->standby_id != 0 ||
-				  group_backup(g)->instant_ms != 0)) {
-			some_wait |= used;
+				  group_backup(g)->instant_ms != 0))
 			continue;
-		}
-		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
-		if (is_held_elsewhere(c, tx, copy->name, node->id))
-			some_wait |= used;
-		else
-			some_start_empty |= used;
+		bool is_awaited = used && copy_firmest_hold(tx, copy) == HOLD_HARD;
+
+		if (!is_awaited || is_reported_empty(node, copy->name))
+			store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
 	}
 	if (volumes_in_use.len > 0 && !force)
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"node %s has volumes that are in use: %s. If you remove the node with "
-			"--force, the services will %s%s%s",
+			"--force, the services that mount them will wait until you adopt, promote "
+			"or "
+			"restore another copy, or give the data up with \"swarmctl volume forget\"",
 			store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)node),
-			sw_buf_str(&volumes_in_use),
-			some_start_empty ? "start elsewhere with empty volumes" : "",
-			some_start_empty && some_wait ? ", or " : "",
-			some_wait ? "wait until you adopt, promote or restore another copy" : "");
+			sw_buf_str(&volumes_in_use));
 	return rc;
 }
 

@@ -60,14 +60,22 @@ static void record_slot(struct store_tx *tx, const Pb__Service *s, const Pb__Tas
 				was_left_out;
 }
 
-/* All slots change over at once, because the node of one may be down and must not be forgotten. */
+bool anonymous_only_written_are_kept(const Pb__Service *s)
+{
+	return anonymous_policy_of(s->spec->labels, s->spec->n_labels) == ANONYMOUS_WAIT_IF_WRITTEN;
+}
+
+/*
+ * All slots change over at once, because the node of one may be down and must not be forgotten. But if
+ * only written volumes are kept, each slot is recorded when its own node has found one.
+ */
 static void split_common_records(struct store_tx *tx, const Pb__Service *s)
 {
 	sw_autofree char *name = tie_name_for_anonymous_volumes(s->id);
 
 	for (const Pb__VolumeCopy *c;
 	     (c = copies_next(tx, name, &(struct copy_iter){0})) != NULL;) {
-		for (size_t i = 0; i < c->n_users; i++)
+		for (size_t i = 0; !anonymous_only_written_are_kept(s) && i < c->n_users; i++)
 			record_slot(tx, s,
 				    &(Pb__Task){.slot = c->users[i]->slot, .node_id = c->node_id});
 		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
@@ -79,6 +87,9 @@ static bool is_dropped(const Pb__Service *s, const Pb__TaskData *data, const cha
 {
 	if (anonymous_policy_of(s->spec->labels, s->spec->n_labels) == ANONYMOUS_DISCARD)
 		return true;
+	/* Another slot may have written to the volume that this report leaves out. */
+	if (data->has_anonymous_volumes && anonymous_only_written_are_kept(s))
+		return false;
 	if (data->has_anonymous_volumes && data->n_anonymous_targets == 0) /* an older node */
 		return false;
 	return !is_listed(data->anonymous_targets, data->n_anonymous_targets, target) &&

@@ -64,6 +64,7 @@ enum hold copy_firmest_hold(const struct store_tx *tx, const Pb__VolumeCopy *c)
 		enum hold hold = tie_hold_on_slot(
 			store_tx_get(tx, PB__KIND__KIND_SERVICE, u->service_id), u->slot, c->name);
 
+		hold = tie_hold_of_copy(c, hold);
 		firmest = hold > firmest ? hold : firmest;
 	}
 	return firmest;
@@ -224,11 +225,15 @@ static bool agent_reports_data(const struct sighting *s)
 }
 
 /* A node of release 0.3 does not say where. */
-static bool has_volume_at(const Pb__TaskData *data, const char *target)
+static bool has_volume_at(const struct sighting *s, const char *target)
 {
+	const Pb__TaskData *data = s->data;
+
 	for (size_t i = 0; i < data->n_anonymous_targets; i++)
 		if (sw_streq(data->anonymous_targets[i], target))
 			return true;
+	if (anonymous_only_written_are_kept(s->service))
+		return false;
 	return data->has_anonymous_volumes && data->n_anonymous_targets == 0;
 }
 
@@ -241,8 +246,7 @@ static enum locality locality_of(const struct sighting *s, const struct tie *tie
 			return LOCALITY_UNKNOWN;
 		/* The record of a volume that this task lacks stays, for a rollback. */
 		if (tie->target != NULL)
-			return has_volume_at(s->data, tie->target) ? LOCALITY_ON_NODE
-								   : LOCALITY_UNKNOWN;
+			return has_volume_at(s, tie->target) ? LOCALITY_ON_NODE : LOCALITY_UNKNOWN;
 		return s->data->has_anonymous_volumes ? LOCALITY_ON_NODE : LOCALITY_NOT_ON_NODE;
 	}
 	if (tie->hold == HOLD_NONE || (s->data == NULL && !s->is_first && agent_reports_data(s)))
@@ -258,6 +262,14 @@ static bool is_unchanged(const Pb__TaskSpec *spec, const Pb__TaskData *data, con
 	for (size_t i = 0; data != NULL && i < data->n_unchanged_mounts; i++)
 		if (data->unchanged_mounts[i] == tie->mount_index && tie->kind == TIE_DIRECTORY)
 			return spec->container->mounts[tie->mount_index]->project != NULL;
+	return false;
+}
+
+static bool is_written(const Pb__TaskData *data, const struct tie *tie)
+{
+	for (size_t i = 0; data != NULL && i < data->n_written_mounts; i++)
+		if (data->written_mounts[i] == tie->mount_index)
+			return tie->kind == TIE_EXISTING_PATH;
 	return false;
 }
 
@@ -329,6 +341,9 @@ void copies_record_changes(struct store_tx *tx, const Pb__Task *t, const Pb__Tas
 		    !is_unchanged(r->task, data, tie))
 			((Pb__VolumeCopy *)store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, c->id))
 				->unchanged = false;
+		if (c != NULL && !c->is_written && is_written(data, tie))
+			((Pb__VolumeCopy *)store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, c->id))
+				->is_written = true;
 	}
 }
 

@@ -30,8 +30,8 @@ const Pb__Service *copy_left_behind_by(const struct store *s, const Pb__VolumeCo
  */
 void copies_record_status(struct store_tx *tx, const Pb__Task *t, const Pb__TaskStatus *status);
 /**
- * Records that containers have written to files that a project sent. Call this even for a task that
- * has ended: its last writes are found only then.
+ * Records that containers have written to files that a project sent, or to a host path that had to exist.
+ * Call this even for a task that has ended: its last writes are found only then.
  */
 void copies_record_changes(struct store_tx *tx, const Pb__Task *t, const Pb__TaskData *data);
 /** Records that the node has the directory which the service's one replica is going to use. */

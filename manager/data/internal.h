@@ -92,7 +92,6 @@ void empty_returns_find(struct data_review *r);
 void second_writers_find(struct data_review *r);
 void overlaps_find(struct data_review *r);
 void loose_data_find(struct data_review *r);
-void discarded_data_find(struct data_review *r);
 void former_stacks_find(struct data_review *r);
 void newer_backups_find(struct data_review *r);
 /** For data that stays with a service: judges what the service's next image will make of it. */

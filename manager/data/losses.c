@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/anonymous.h"
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
 #include "proto/msg.h"
@@ -106,6 +107,13 @@ static void record_former_place(struct data_review *r, const struct sighting *wa
 	left_behind_add_former_place(r->tx, was->copy, place);
 }
 
+/* Scripts that remove a stack and deploy it again expect new anonymous volumes, as in Docker. */
+static bool ends_with_its_service(const struct sighting *was)
+{
+	return was->service != NULL && volume_name_is_anonymous(was->copy->name) &&
+	       anonymous_only_written_are_kept(was->service);
+}
+
 /* A removed service's place is on record until the deploy that gives it an heir, or brings it back. */
 static void judge(struct search *search, const struct sighting *was, bool is_inherited)
 {
@@ -117,7 +125,7 @@ static void judge(struct search *search, const struct sighting *was, bool is_inh
 		loss_judge(search, was, heir);
 		user_change_judge(r, was->place, was->copy, was->service, heir);
 	}
-	if (heir == NULL && was->absence == ABSENCE_NEW)
+	if (heir == NULL && was->absence == ABSENCE_NEW && !ends_with_its_service(was))
 		record_former_place(r, was);
 	if (heir != NULL && was->absence == ABSENCE_EARLIER &&
 	    !review_leaves_out_namesake(r, was->place))

@@ -103,6 +103,18 @@ static void add_mount(struct places *list, const Pb__Service *service, uint32_t 
 	add_place(list, m->target, place);
 }
 
+static bool keeps_anonymous_volume_at(const Pb__Service *service, const char *target)
+{
+	const Pb__ServiceSpec *spec = service->spec;
+	enum anonymous_policy policy = anonymous_policy_of(spec->labels, spec->n_labels);
+
+	for (size_t i = 0; policy == ANONYMOUS_WAIT_IF_WRITTEN && i < service->n_anonymous_targets;
+	     i++)
+		if (sw_path_equal(service->anonymous_targets[i], target))
+			return true;
+	return anonymous_policy_keeps_all(policy);
+}
+
 /* A volume that goes with its task has no name that would mean anything to the next one. */
 static void add_anonymous(struct places *list, const Pb__Service *service, uint32_t slot,
 			  const char *target)
@@ -111,7 +123,7 @@ static void add_anonymous(struct places *list, const Pb__Service *service, uint3
 	const struct volume_slot owner = {service->id, slot,
 					  spec->task->anonymous_volume_generation};
 	bool is_kept = spec->mode == PB__SERVICE_MODE__REPLICATED &&
-		       anonymous_policy_of(spec->labels, spec->n_labels) != ANONYMOUS_DISCARD;
+		       keeps_anonymous_volume_at(service, target);
 
 	add_place(list, target,
 		  (struct place){.name = is_kept ? slot_volume_name(&owner, target) : NULL,

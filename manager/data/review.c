@@ -259,7 +259,6 @@ void review_compare(struct data_review *r)
 	empty_returns_find(r);
 	second_writers_find(r);
 	overlaps_find(r);
-	discarded_data_find(r);
 	newer_backups_find(r);
 	left_behind_note_returns(r);
 	review_forget_places(r);

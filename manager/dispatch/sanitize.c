@@ -42,6 +42,8 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 			data.n_unbound_mounts = UNBOUND_MOUNTS_MAX;
 		if (data.n_unchanged_mounts > UNBOUND_MOUNTS_MAX)
 			data.n_unchanged_mounts = UNBOUND_MOUNTS_MAX;
+		if (data.n_written_mounts > UNBOUND_MOUNTS_MAX)
+			data.n_written_mounts = UNBOUND_MOUNTS_MAX;
 		copy.data = &data;
 	}
 	return msg_clone_of(Pb__TaskStatus, &copy);

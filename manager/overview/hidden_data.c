@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/left_behind.h"
+#include "manager/volumes/row.h"
 #include "manager/volumes/two_sets.h"
 #include "proto/data/volume_group.h"
 #include "proto/msg.h"
@@ -22,7 +23,6 @@ static bool concerns_subject(const struct survey *sv, const Pb__VolumeCopy *c,
 static void add_notice(struct survey *sv, const struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	const Pb__DataPlace *was = c->hidden_from;
-	const struct store_object *node = store_get(sv->store, PB__KIND__KIND_NODE, c->node_id);
 	sw_auto(way_back) struct way_back way = left_behind_find_way_back(tx, c);
 	sw_autofree char *name = member_display_name(c->name);
 
@@ -38,7 +38,7 @@ static void add_notice(struct survey *sv, const struct store_tx *tx, const Pb__V
 	problem->service_id = way.service != NULL ? way.service->id : 0;
 	/* Which of the two is the older one is not known, since the deploy may have undone a mistake. */
 	problem_add_detail(problem, "It had the %s \"%s\" on %s at %s.", tie_noun(c->name), name,
-			   store_object_name(PB__KIND__KIND_NODE, node), was->target);
+			   row_node_name(sv->store, c->node_id), was->target);
 	if (way.mounted != NULL) {
 		sw_autofree char *mounted = member_display_name(way.mounted);
 

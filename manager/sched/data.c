@@ -48,6 +48,7 @@ struct candidate {
 	const struct companion *member; /* whose tie leads to the node */
 	const struct tie *tie;
 	const Pb__Task *task; /* the companion's task, or NULL if a copy leads to the node */
+	bool is_firm;         /* the task waits for that copy */
 };
 
 struct home_search {
@@ -246,7 +247,7 @@ static void consider_copies(struct home_search *search, const struct companion *
 	     tie->hold != HOLD_NONE && (c = copies_next(search->tx, tie->name, &it)) != NULL;) {
 		/* A task may be about to change what the project sent, so it stays if it can. */
 		const struct tie here = {tie->name, tie->kind,
-					 c->unchanged ? HOLD_SOFT : tie->hold};
+					 c->unchanged ? HOLD_SOFT : tie_hold_of_copy(c, tie->hold)};
 		enum affinity affinity = is_own ? own_affinity(search, &here, c)
 						: companion_affinity(search, member, &here, c);
 		const Pb__VolumeGroup *group =
@@ -264,14 +265,25 @@ static void consider_copies(struct home_search *search, const struct companion *
 		if (c->unchanged &&
 		    affinity != AFFINITY_NONE) /* real data and companions come first */
 			affinity = c->n_users > 0 ? AFFINITY_UNCHANGED_COPY : AFFINITY_NONE;
-		if (n == NULL || affinity == AFFINITY_NONE ||
-		    !is_better(search, affinity, c->last_used_ms))
+		if (affinity == AFFINITY_NONE || !is_better(search, affinity, c->last_used_ms))
+			continue;
+		/* The record of a removed node stays until somebody gives its data up. */
+		if (n == NULL && is_own && group == NULL && here.hold == HOLD_HARD)
+			search->best = (struct candidate){
+				affinity, c->last_used_ms, c->node_id, member, tie,
+				NULL,     .is_firm = true};
+		if (n == NULL)
 			continue;
 		if ((!is_own || affinity == AFFINITY_SHARED_COPY) && !may_follow(search, n))
 			continue;
 		if (here.hold == HOLD_HARD || soft_hold_applies(search, tie, n))
-			search->best = (struct candidate){
-				affinity, c->last_used_ms, n->id, member, tie, NULL};
+			search->best = (struct candidate){affinity,
+							  c->last_used_ms,
+							  n->id,
+							  member,
+							  tie,
+							  NULL,
+							  .is_firm = here.hold == HOLD_HARD};
 	}
 }
 
@@ -349,7 +361,7 @@ static struct home_node describe_best(const struct home_search *search)
 		return home;
 	}
 	home.is_recorded = true;
-	home.has_own_data = other == NULL && best->tie->hold == HOLD_HARD;
+	home.has_own_data = other == NULL && (best->tie->hold == HOLD_HARD || best->is_firm);
 	home.has_shared_data = other != NULL && best->affinity == AFFINITY_SHARED_COPY;
 	home.subject = other == NULL || ties_find(&c->members[0].ties, best->tie->name) != NULL
 			       ? sw_asprintf("its %s", tie)
@@ -463,6 +475,13 @@ static char *describe_stranded_volume(const struct home_search *search, const st
 	return NULL;
 }
 
+static char *describe_removed_node(const struct sched *s, const struct home_node *h)
+{
+	sw_autofree char *advice = suggest_ways_out(s, h);
+
+	return sw_asprintf("%s was on a node that has been removed. %s", h->subject, advice);
+}
+
 static char *find_obstacle(const struct home_search *search, const struct home_node *h)
 {
 	const struct node_info *n = node_info_get(search->sched, h->node_id);
@@ -472,11 +491,8 @@ static char *find_obstacle(const struct home_search *search, const struct home_n
 		return describe_newer_data(search->sched, h);
 	if (is_moved_for_task(search, h->group))
 		return sw_asprintf("%s is being moved to another node", h->subject);
-	if (n == NULL) {
-		advice = suggest_ways_out(search->sched, h);
-		return sw_asprintf("%s was on a node that has been removed. %s", h->subject,
-				   advice);
-	}
+	if (n == NULL)
+		return describe_removed_node(search->sched, h);
 	if (h->group->ahead_id != 0 && h->node_id == h->group->primary_id) {
 		advice = claims_offer_versions(search->sched->store, h->group, h->volume);
 		return sw_asprintf("%s has gone back in time on %s: %s", h->subject,
@@ -571,6 +587,8 @@ struct home_node sched_find_home_node(const struct sched *s, const struct store_
 		consider_tasks(&search, &c.members[i], placed, n_placed);
 	if (search.best.tie != NULL)
 		home = describe_best(&search);
+	if (home.is_recorded && node_info_get(s, home.node_id) == NULL)
+		home.obstacle = describe_removed_node(s, &home);
 	home.tasks = g;
 	holders_check_home(s, tx, g, t, &c.members[0].ties,
 			   /* is_firm */ search.best.affinity > AFFINITY_UNUSED_SOFT_COPY, &home);

@@ -197,6 +197,18 @@ struct rt_data {
 	bool surveyed;            /* the fields below may be read */
 	uint32_t *unbound_mounts; /* as in TaskData */
 	size_t n_unbound_mounts;
+	uint32_t *
+		written_mounts; /* the positions of the watched paths in which a file has changed */
+	size_t n_written_mounts;
+};
+
+/** The data of a container that holds it to its node only once it has been written to. */
+struct rt_watch {
+	char **paths;        /* on the host; NULL if there are none */
+	uint32_t *positions; /* of their mounts in the spec */
+	int64_t since_ms;    /* an earlier change of a file does not count */
+	/* With `keeps_only_written`, it is given each anonymous volume that has been written to. */
+	struct volume_slot slot;
 };
 
 /** Returns NULL unless the container has been created. */
@@ -206,7 +218,17 @@ const struct rt_data *rt_data_of(const struct rt_container *c);
  * container was created from. Repeat the call from time to time until rt_data.surveyed is set.
  */
 void rt_survey_mounts(struct rt_container *c, const Pb__ContainerSpec *spec);
-/** Makes rt_remove keep the anonymous volumes. `heir`, if not NULL, takes over those it lacks. */
+/** Takes over the lists in `watch`. Only a container's first watch counts. */
+void rt_watch_writes(struct rt_container *c, struct rt_watch watch);
+/**
+ * Looks at the watched data in the background, if that is due. Returns true if rt_data has changed since
+ * the last call. Call it every few seconds.
+ */
+bool rt_poll_writes(struct rt_container *c);
+/**
+ * Makes rt_remove keep the anonymous volumes. `heir`, if not NULL, takes over those it lacks. With its
+ * `keeps_only_written`, the others are removed.
+ */
 void rt_keep_volumes(struct rt_container *c, const struct volume_slot *heir);
 
 /**

@@ -91,6 +91,7 @@ struct rt_container {
 	bool is_reset;       /* rt_create may replace it */
 	bool keeps_volumes;  /* set by rt_keep_volumes, like `heir` */
 	struct volume_slot heir;
+	struct rt_writes *writes; /* NULL unless some of its data is watched (writes.c) */
 	void *ctx;
 };
 
@@ -116,6 +117,7 @@ void rt_data_load(struct rt_container *c);
 /** Fills in c->data.unbound_mounts. May wait for a file server. */
 void rt_data_find_unbound(struct rt_container *c, const Pb__ContainerSpec *spec);
 void rt_data_fini(struct rt_container *c);
+void rt_writes_free(struct rt_writes *w);
 
 /* ---- freeze.c ---- */
 

@@ -40,6 +40,8 @@ void rt_data_fini(struct rt_container *c)
 	msg_free((ProtobufCMessage *)c->mounted);
 	free(c->data.volumes);
 	free(c->data.unbound_mounts);
+	free(c->data.written_mounts);
+	rt_writes_free(c->writes);
 	free(c->data.notice);
 	free(c->pause_lock);
 }
@@ -110,6 +112,6 @@ const struct rt_data *rt_data_of(const struct rt_container *c)
 
 void rt_keep_volumes(struct rt_container *c, const struct volume_slot *heir)
 {
-	c->keeps_volumes = true;
+	c->keeps_volumes = heir == NULL || !heir->keeps_only_written;
 	c->heir = heir != NULL ? *heir : (struct volume_slot){0};
 }

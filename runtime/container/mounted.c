@@ -1,5 +1,6 @@
 #include "runtime/container/mounted.h"
 
+#include "base/clock.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/mem.h"
@@ -8,8 +9,11 @@
 #include "base/str.h"
 #include "proto/msg.h"
 #include "runtime/container/hidden.h"
+#include "runtime/volume/filling.h"
 
 #include <limits.h>
+
+enum { COMPARISON_MS = 10000 }; /* a volume that takes longer counts as written */
 
 /* This file holds a volume's new name. It is written before the volume is renamed. */
 static char *new_name_path(const char *dir, const char *name)
@@ -135,7 +139,10 @@ int rt_mounted_give_to_slot(struct vol_store *volumes, const char *dir, const ch
 		sw_autofree char *name = slot_volume_name(slot, m->target);
 		sw_autofree char *path = new_name_path(dir, m->source);
 
-		if (rt_mounted_is_own(m, id) && !rt_hidden_is_pending(volumes, m->source))
+		if (!rt_mounted_is_own(m, id) || rt_hidden_is_pending(volumes, m->source))
+			continue;
+		if (!slot->keeps_only_written ||
+		    !vol_is_as_filled(volumes, m->source, sw_mono_ms() + COMPARISON_MS))
 			rc = vol_rename(volumes, m->source, name, path, err);
 	}
 	return rc;

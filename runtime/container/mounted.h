@@ -29,7 +29,8 @@ bool rt_mounted_is_own(const Pb__Mount *m, const char *id);
 char *rt_mounted_path(const struct vol_store *volumes, const Pb__Mount *m);
 /**
  * Renames the anonymous volumes of container `id`, which may be running, after `slot`. A target for
- * which the slot already has a volume is skipped. Blocks.
+ * which the slot already has a volume is skipped, and so is an unwritten volume if the slot keeps none.
+ * Blocks.
  */
 int rt_mounted_give_to_slot(struct vol_store *volumes, const char *dir, const char *id,
 			    const struct volume_slot *slot, struct sw_error *err) SW_MUST_CHECK;

@@ -403,8 +403,9 @@ void rt_unmount_subpaths(const char *dir)
 }
 
 /* A container keeps the volumes that it was created with, even if the policy has changed since. */
-static char *name_anonymous_volume(const struct rt_spec *spec, const struct binds *binds,
-				   const char *target, size_t mount_index)
+static char *name_anonymous_volume(const struct vol_store *volumes, const struct rt_spec *spec,
+				   const struct binds *binds, const char *target,
+				   size_t mount_index)
 {
 	const Pb__Mount *previous =
 		binds->previous != NULL ? rt_mounted_at(binds->previous, target) : NULL;
@@ -412,8 +413,12 @@ static char *name_anonymous_volume(const struct rt_spec *spec, const struct bind
 	if (previous != NULL &&
 	    (rt_mounted_is_own(previous, spec->id) || volume_name_is_anonymous(previous->source)))
 		return sw_strdup(previous->source);
-	return spec->slot.service_id != 0 ? slot_volume_name(&spec->slot, target)
-					  : anonymous_volume_name(spec->id, mount_index);
+	sw_autofree char *kept =
+		spec->slot.service_id != 0 ? slot_volume_name(&spec->slot, target) : NULL;
+
+	if (kept != NULL && (!spec->slot.keeps_only_written || vol_exists(volumes, kept)))
+		return take_ptr(&kept);
+	return anonymous_volume_name(spec->id, mount_index);
 }
 
 /*
@@ -432,9 +437,10 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 			    const Pb__Mount *m, size_t mount_index, struct binds *binds,
 			    struct sw_error *err)
 {
-	sw_autofree char *name =
-		*m->source != 0 ? sw_strdup(m->source)
-				: name_anonymous_volume(args->spec, binds, m->target, mount_index);
+	sw_autofree char *name = *m->source != 0
+					 ? sw_strdup(m->source)
+					 : name_anonymous_volume(args->volumes, args->spec, binds,
+								 m->target, mount_index);
 	bool image_lacks_path = false;
 	char *path = NULL;
 	int rc = 0;

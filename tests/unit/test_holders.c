@@ -552,7 +552,7 @@ static void a_standby_can_be_promoted_right_after_a_volume_was_added(void **stat
 			 PB__ORIGIN__ORIGIN_EMPTY);
 }
 
-static void node_rm_says_whether_services_will_wait(void **state)
+static void a_task_goes_on_waiting_for_a_removed_node(void **state)
 {
 	struct world *w = *state;
 	Pb__NodeRemoveRequest r = PB__NODE_REMOVE_REQUEST__INIT;
@@ -562,10 +562,16 @@ static void node_rm_says_whether_services_will_wait(void **state)
 	lose_node(w, 2);
 	r.ref = "n2";
 	assert_int_equal(handle_request(w, ctl_tx_for_node_remove, &r, &reply), SW_EPRECOND);
-	expect_text(w->err.msg, "will start elsewhere with empty volumes");
-	report(w, 3, "db", 0, 0);
-	assert_int_equal(handle_request(w, ctl_tx_for_node_remove, &r, &reply), SW_EPRECOND);
-	expect_text(w->err.msg, "the services will wait until you adopt");
+	expect_text(w->err.msg, "that mount them will wait until you adopt");
+	r.force = true;
+	assert_int_equal(handle_request(w, ctl_tx_for_node_remove, &r, &reply), 0);
+	run_tasks(w);
+	expect_wait(w, "db", "has been removed. To start with an empty volume elsewhere");
+	report(w, 3, "db", 0, 0); /* its disk has been put into another host */
+	run_tasks(w);
+	expect_wait(w, "db", "swarmctl volume adopt db n3");
+	assert_int_equal(adopt(w, "db", "n3", "", "n3"), 0);
+	assert_int_equal(group_of(w, "db")->primary_id, 3);
 }
 
 int main(void)
@@ -590,7 +596,7 @@ int main(void)
 		TEST(a_one_off_container_forms_no_group),
 		TEST(a_group_splits_when_its_members_are_no_longer_used_together),
 		TEST(a_standby_can_be_promoted_right_after_a_volume_was_added),
-		TEST(node_rm_says_whether_services_will_wait),
+		TEST(a_task_goes_on_waiting_for_a_removed_node),
 	};
 
 	alarm(300);

@@ -275,41 +275,6 @@ static void under_a_stacks_rules_that_edit_is_a_risk(void **state)
 		"to keep them, mount it at /pg/data again");
 }
 
-/* Has n1 report that shop_db's task has an anonymous volume, and whether "va" has files. */
-static void report_anonymous_volume(bool is_va_empty)
-{
-	const Pb__Service *s = find_service(w, "shop_db");
-	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
-	sw_automsg Pb__TaskStatus *status =
-		msg_text_read(&pb__task_status__descriptor,
-			      "state: TASK_RUNNING data { has_anonymous_volumes: true }");
-	sw_autofree char *inventory =
-		sw_asprintf("description { data { items { key: %s is_empty: %s } } }",
-			    sw_id_format(held_data_key("va")).text, is_va_empty ? "true" : "false");
-
-	copies_record_status(tx, store_next_service_task(w->store, s->id, &(struct store_iter){0}),
-			     status);
-	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_NODE, 1), inventory);
-	commit(w, tx);
-	store_tx_free(tx);
-}
-
-static void a_discarded_volume_beside_an_empty_mount_is_a_risk(void **state)
-{
-	const char *stopped =
-		SERVICE_WITH("shop_db", "replicas: 0", ON_N1, VOLUME_AT("va", "/data"));
-
-	(void)state;
-	up(DB("va"));
-	report_anonymous_volume(/* is_va_empty */ false);
-	assert_no_risk(plan(IMAGE("app", "volumes: \"/db\"") UNWRITTEN("va"), stopped));
-	report_anonymous_volume(/* is_va_empty */ true);
-	assert_has(plan(IMAGE("app", "volumes: \"/db\"") UNWRITTEN("va"), stopped),
-		   "its image keeps its files in /db, which no mount covers");
-	assert_int_equal(scale("shop_db", 0), 0);
-	assert_has(sw_buf_str(&said), "they are deleted with its task");
-}
-
 /* ---- second writers ---- */
 
 #define WEB(mount) SERVICE("shop_web", mount)
@@ -468,7 +433,6 @@ int main(void)
 		RISK_TEST(a_moved_tag_with_another_major_version_is_a_risk),
 		RISK_TEST(a_mount_that_leaves_a_volume_path_is_inherited),
 		RISK_TEST(under_a_stacks_rules_that_edit_is_a_risk),
-		RISK_TEST(a_discarded_volume_beside_an_empty_mount_is_a_risk),
 		RISK_TEST(a_second_writer_is_a_risk_once),
 		RISK_TEST(a_writer_is_remembered_through_down_and_scaling_to_0),
 		RISK_TEST(another_project_is_a_second_writer),

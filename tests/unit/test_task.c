@@ -347,6 +347,19 @@ const struct rt_data *rt_data_of(const struct rt_container *c)
 	return rt_state_of(c) != RT_CREATING ? &all_local : NULL;
 }
 
+void rt_watch_writes(struct rt_container *c, struct rt_watch watch)
+{
+	(void)c;
+	sw_strv_free(watch.paths);
+	free(watch.positions);
+}
+
+bool rt_poll_writes(struct rt_container *c)
+{
+	(void)c;
+	return false;
+}
+
 void rt_survey_mounts(struct rt_container *c, const Pb__ContainerSpec *spec)
 {
 	(void)c, (void)spec;

@@ -44,7 +44,7 @@ void ctl_keep_anonymous_volumes(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec
 		new_spec->task->anonymous_volume_generation =
 			old_spec->task->anonymous_volume_generation;
 	if (policy_label(new_spec) != NULL ||
-	    anonymous_policy_of(old_spec->labels, old_spec->n_labels) == ANONYMOUS_DISCARD)
+	    !anonymous_policy_keeps_all(anonymous_policy_of(old_spec->labels, old_spec->n_labels)))
 		return;
 	msg_kv_set(&new_spec->labels, &new_spec->n_labels, ANONYMOUS_VOLUMES_LABEL,
 		   policy_label(old_spec));

@@ -59,7 +59,7 @@ check "leave names the data" output_matches 'shop_db.1 keeps its data in the vol
 check "the host joins" ctl "$target" join --token "$(ask join-token -q worker)" 192.168.77.1:2377
 check "the task names the host" within 30 advises "swarmctl volume adopt shop_data $target"
 check "the former node is removed" ask node rm --force "$old_id"
-check "the task still waits" within 10 advises "would start empty.*swarmctl volume adopt shop_data $target"
+check "the task still waits" within 10 advises "has been removed.*swarmctl volume adopt shop_data $target"
 check "the copy is adopted" ask volume adopt --yes shop_data "$target"
 check "the task writes there" within 10 is_writing_on "$target"
 check "no write was lost" no_write_was_lost
