@@ -42,6 +42,7 @@ struct resolution { /* one Resolve call */
 	bool wants_only_digest;
 	char *digest;
 	char **platforms;
+	char **manifests;
 	struct sw_error platforms_error;
 };
 
@@ -59,7 +60,8 @@ static void resolve_platforms(struct resolution *r, const struct img_ref *ref)
 {
 	struct img_registry *registry = open_registry(&r->query, ref, &r->expired);
 	struct sw_error err;
-	int rc = img_fetch_platforms(registry, r->digest, &r->platforms, &err);
+	int rc = img_fetch_platforms(registry, r->digest, &r->platforms, &err)
+			 ?: img_fetch_listed_digests(registry, r->digest, &r->manifests, &err);
 
 	if (rc == SW_ECANCELED)
 		sw_fail(&err, SW_ETIMEOUT, "registry %s did not answer in time", ref->domain);
@@ -83,6 +85,8 @@ static int send_resolution(struct resolution *r, struct sw_error *err)
 	reply.digest = r->digest;
 	reply.platforms = r->platforms;
 	reply.n_platforms = sw_strv_len(r->platforms);
+	reply.manifests = r->manifests;
+	reply.n_manifests = sw_strv_len(r->manifests);
 	reply.platforms_error = r->platforms_error.msg;
 	/* For a name with a digest, this is the only question that the registry is asked. */
 	if (is_refusal(&r->platforms_error))
@@ -106,9 +110,11 @@ static int resolve_image(struct rpc_thread *thread, struct sw_error *err)
 
 		img_registry_await_restart(registry); /* the answer decides what is deployed */
 		rc = img_registry_resolve_tag(registry, ref.tag, &r->digest, err);
-		img_registry_free(registry);
 		if (rc == SW_EUNAVAIL && is_refusal(err)) /* a call carries only the code */
 			rc = err->code = SW_ENOTFOUND;
+		else if (rc == SW_EUNAVAIL && img_registry_has_no_route(registry))
+			rc = err->code = SW_EPRECOND;
+		img_registry_free(registry);
 	}
 	if (rc == 0 && !r->wants_only_digest)
 		resolve_platforms(r, &ref);
@@ -201,6 +207,7 @@ static void resolution_free(struct rpc_thread *thread)
 	free(r->image_id);
 	free(r->digest);
 	sw_strv_free(r->platforms);
+	sw_strv_free(r->manifests);
 	sw_timer_close(&r->deadline);
 	sw_refcount_call_when_zero(&r->refcount, resolution_on_closed);
 }

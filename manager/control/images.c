@@ -406,7 +406,7 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
 /*
  * Assigns the reported names. A node sends a full report when it starts, and its image names may
  * have gone out of date while it was down. A full report therefore never takes a name away from
- * another image.
+ * another image, or brings back one that was removed from a build.
  */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *report)
 {
@@ -420,25 +420,31 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *report)
 		for (size_t j = 0; image != NULL && sw_streq(image->image_id, change->image_id) &&
 				   !change->removed && j < change->n_names;
 		     j++)
-			image_name_batch_add(batch, change->names[j], id);
+			if (!report->full || !image_owners_have_given_up(image, change->names[j]))
+				image_name_batch_add(batch, change->names[j], id);
 	}
 	image_name_batch_apply(batch, tx, /* keep_existing */ report->full);
 	image_name_batch_free(batch);
 }
 
-/* A built image that other nodes have keeps the name, which is all that a deploy knows it by. */
+/* The tag is gone for the whole cluster, even if other nodes still have the image under it. */
 static void remove_tag(struct store_tx *tx, const char *name, uint64_t node_id)
 {
 	const Pb__Image *old = ctl_find_image(store_tx_get_store(tx), name);
 	size_t n_kept = 0;
 
-	image_tags_forget(tx, name);
-	if (old == NULL || !is_on_node(old, node_id) || (old->local && old->n_nodes > 1))
+	if (old != NULL && old->local)
+		image_tags_forget(tx, name);
+	else
+		image_tags_remove_by_hand(tx, name);
+	if (old == NULL || store_tx_get(tx, PB__KIND__KIND_IMAGE, old->id) == NULL)
 		return;
-	if (store_tx_get(tx, PB__KIND__KIND_IMAGE, old->id) == NULL)
+	/* The node's tag may have been left on an older build, as a clean-up finds it. */
+	if (!is_on_node(old, node_id))
 		return;
 	Pb__Image *image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
 
+	image_owners_give_up_name(image, name);
 	for (size_t i = 0; i < image->n_names; i++)
 		if (sw_streq(image->names[i], name))
 			free(image->names[i]);

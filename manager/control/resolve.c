@@ -14,6 +14,7 @@
 #include "manager/control/image/image_facts.h"
 #include "manager/control/image/image_tags.h"
 #include "manager/control/operator/rights.h"
+#include "manager/overview/same_images.h"
 #include "manager/scope/images.h"
 #include "proto/image/registry_login.h"
 #include "proto/image_name.h"
@@ -245,6 +246,31 @@ static void set_refusal(struct resolve_call *call, size_t index, const Pb__Resol
 		msg_set_str(&result->refusal, status->msg);
 }
 
+/* A name with a digest means exactly that, and so does a built image that has won over the registry's. */
+static void add_earlier_indexes(struct resolve_call *call, size_t index,
+				const Pb__ResolveReply *reply)
+{
+	Pb__ResolvedImage *result = call->reply->images[index];
+
+	if (image_is_pinned(call->request->images[index]->name) ||
+	    !sw_ends_with(result->pinned_name, reply->digest))
+		return;
+	sw_autostrv char **same = same_images_list(call->control->env.store, reply);
+
+	for (char **digest = same; digest != NULL && *digest != NULL; digest++)
+		msg_add_str(&result->digests, &result->n_digests, *digest);
+}
+
+static bool is_outage(const struct sw_error *status)
+{
+	return status->code == SW_ETIMEOUT || status->code == SW_EUNAVAIL;
+}
+
+static void note_outage(Pb__ResolvedImage *result, const struct sw_error *status)
+{
+	result->is_outage = is_outage(status) && (*result->pinned_name == 0 || result->unverified);
+}
+
 static void start_lookups_or_reply(struct resolve_call *call);
 
 static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
@@ -257,11 +283,14 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 
 	if (status->code == SW_ETIMEOUT)
 		sw_fail(&reason, SW_ETIMEOUT, "registry %s did not answer in time", host);
-	if (status->code == SW_ETIMEOUT || status->code == SW_EUNAVAIL)
+	if (is_outage(status))
 		sw_strmap_set(&call->unresponsive_hosts, host, call);
 	set_result(call, l->index, digest != NULL && *digest != 0 ? digest : NULL, &reason);
 	set_platforms(call, l->index, status->code == 0 ? (const Pb__ResolveReply *)m : NULL);
 	set_refusal(call, l->index, status->code == 0 ? (const Pb__ResolveReply *)m : NULL, status);
+	note_outage(call->reply->images[l->index], status);
+	if (status->code == 0)
+		add_earlier_indexes(call, l->index, (const Pb__ResolveReply *)m);
 	free(l);
 	call->n_pending--;
 	start_lookups_or_reply(call);
@@ -448,6 +477,7 @@ static void resolve_image(struct resolve_call *call, size_t index)
 	}
 	if (channel == NULL) {
 		set_result(call, index, NULL, &err);
+		note_outage(call->reply->images[index], &err);
 		set_platforms(call, index, NULL);
 		return;
 	}

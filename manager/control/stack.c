@@ -140,6 +140,11 @@ static bool accept_rollbacks(struct store_tx *tx, const Pb__StackSpec *spec)
 	return has_accepted;
 }
 
+static bool is_for_one_off(const struct deployment *d)
+{
+	return d->request->risk_terms != NULL && d->request->risk_terms->one_off != NULL;
+}
+
 /* Creates or updates the stack object itself, and saves the new generation. */
 static void put_stack(struct deployment *d)
 {
@@ -215,7 +220,7 @@ static void complete_changes(struct deployment *d)
 		reply->changed = true;
 	reply->generation = d->old != NULL ? d->old->generation : 1;
 	/* Without a new generation, the one that failed would stay the current one. */
-	if (accept_rollbacks(d->tx, d->spec) || reply->changed)
+	if ((!is_for_one_off(d) && accept_rollbacks(d->tx, d->spec)) || reply->changed)
 		put_stack(d);
 	if (!d->is_rollback)
 		service_action_start_selected(d);

@@ -52,7 +52,7 @@ static char *make_plan_command(const struct notice *n)
 		for (char **key = n->keys; key != NULL && *key != NULL; key++)
 			sw_buf_addf(&command, " %s", *key);
 	} else {
-		sw_buf_add_str(&command, "swarmctl stack plan");
+		sw_buf_add_str(&command, "swarmctl stack plan --resolve-image always");
 		add_file_options(&command, "-c", stack);
 		sw_buf_addf(&command, "%s %s", stack->n_files == 0 ? " -c FILE" : "", stack->name);
 	}

@@ -12,34 +12,37 @@ static struct {
 	struct answer {
 		char *digest;
 		char **platforms;
+		char **listed_digests;
 	} answers[256];
 	size_t n_added; /* the newest answer replaces the oldest */
 } cache = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static char **copy_platforms(char *const *platforms)
+static char **copy_list(char *const *list)
 {
 	char **copy = NULL;
 
-	for (; platforms != NULL && *platforms != NULL; platforms++)
-		copy = sw_strv_add(copy, *platforms);
+	for (; list != NULL && *list != NULL; list++)
+		copy = sw_strv_add(copy, *list);
 	return copy;
 }
 
-static bool cache_get(const char *digest, char ***ret)
+static bool cache_get(const char *digest, char ***ret, char ***ret_listed)
 {
 	bool found = false;
 
 	pthread_mutex_lock(&cache.lock);
 	for (size_t i = 0; !found && i < SW_COUNT(cache.answers) && i < cache.n_added; i++) {
 		found = sw_streq(cache.answers[i].digest, digest);
-		if (found)
-			*ret = copy_platforms(cache.answers[i].platforms);
+		if (!found)
+			continue;
+		*ret = copy_list(cache.answers[i].platforms);
+		*ret_listed = copy_list(cache.answers[i].listed_digests);
 	}
 	pthread_mutex_unlock(&cache.lock);
 	return found;
 }
 
-static void cache_add(const char *digest, char *const *platforms)
+static void cache_add(const char *digest, char *const *platforms, char *const *listed)
 {
 	struct answer *a;
 
@@ -47,7 +50,8 @@ static void cache_add(const char *digest, char *const *platforms)
 	a = &cache.answers[cache.n_added++ % SW_COUNT(cache.answers)];
 	free(a->digest);
 	sw_strv_free(a->platforms);
-	*a = (struct answer){sw_strdup(digest), copy_platforms(platforms)};
+	sw_strv_free(a->listed_digests);
+	*a = (struct answer){sw_strdup(digest), copy_list(platforms), copy_list(listed)};
 	pthread_mutex_unlock(&cache.lock);
 }
 
@@ -112,7 +116,7 @@ int img_fetch_config(struct img_registry *r, const char *digest, struct img_conf
 	return fetch_config(r, digest, 0, ret, err);
 }
 
-int img_fetch_platforms(struct img_registry *r, const char *digest, char ***ret,
+static int fetch_answer(struct img_registry *r, const char *digest, char ***ret, char ***ret_listed,
 			struct sw_error *err)
 {
 	sw_autofree char *doc = NULL;
@@ -121,7 +125,7 @@ int img_fetch_platforms(struct img_registry *r, const char *digest, char ***ret,
 	size_t len;
 	int rc;
 
-	if (cache_get(digest, ret))
+	if (cache_get(digest, ret, ret_listed))
 		return 0;
 	rc = img_cached_manifest(r, digest, &doc, &len, err);
 	if (rc < 0)
@@ -130,14 +134,32 @@ int img_fetch_platforms(struct img_registry *r, const char *digest, char ***ret,
 		rc = img_index_parse(doc, len, &index, err);
 		if (rc == 0)
 			*ret = img_index_platform_names(&index);
+		for (size_t i = 0; rc == 0 && i < index.n_manifests; i++)
+			*ret_listed = sw_strv_add(*ret_listed, index.manifests[i].digest);
 	} else {
 		rc = img_manifest_parse(doc, len, &manifest, err);
 		if (rc == 0)
 			rc = fetch_config_platform(r, &manifest.config, ret, err);
 	}
 	if (rc == 0)
-		cache_add(digest, *ret);
+		cache_add(digest, *ret, *ret_listed);
 	img_index_fini(&index);
 	img_manifest_fini(&manifest);
 	return rc;
+}
+
+int img_fetch_platforms(struct img_registry *r, const char *digest, char ***ret,
+			struct sw_error *err)
+{
+	sw_autostrv char **listed = NULL;
+
+	return fetch_answer(r, digest, ret, &listed, err);
+}
+
+int img_fetch_listed_digests(struct img_registry *r, const char *digest, char ***ret,
+			     struct sw_error *err)
+{
+	sw_autostrv char **platforms = NULL;
+
+	return fetch_answer(r, digest, &platforms, ret, err);
 }

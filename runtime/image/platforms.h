@@ -11,6 +11,9 @@
  */
 int img_fetch_platforms(struct img_registry *r, const char *digest, char ***ret,
 			struct sw_error *err) SW_MUST_CHECK;
+/** Likewise, for the digests that an index lists. *ret is NULL for a single image. */
+int img_fetch_listed_digests(struct img_registry *r, const char *digest, char ***ret,
+			     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Fetches the configuration of the image `digest`. Of an index it takes this host's image, or else
  * the first. Blocks.

@@ -475,6 +475,11 @@ static int try_each_url(struct registry_call *c, const char *path, const char *a
 		       lacking_mirror);
 }
 
+bool img_registry_has_no_route(const struct img_registry *r)
+{
+	return r->has_no_route;
+}
+
 static bool waits_without_answer(const struct img_registry *r)
 {
 	return !r->refuse_long_waits || (r->awaits_restart && !r->has_no_route);

@@ -85,6 +85,8 @@ void img_registry_refuse_long_waits(struct img_registry *r);
  * restarts. A host to which there is no route still fails at once.
  */
 void img_registry_await_restart(struct img_registry *r);
+/** Whether the last request has failed because there is no route to the host, as in an air gap. */
+bool img_registry_has_no_route(const struct img_registry *r);
 
 struct img_outage {
 	struct sw_error why;

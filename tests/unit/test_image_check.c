@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/overview/alerts.h"
 #include "manager/overview/image_check.h"
+#include "manager/overview/same_images.h"
 #include "manager/overview/subject.h"
 #include "proto/container.h"
 #include "proto/format_features.h"
@@ -241,9 +242,9 @@ static void the_advice_suits_how_the_service_was_deployed(void **state)
 	expect_advice(
 		"db",
 		"swarmctl up -p shop -f compose.yml -f 'my prod.yml' --pull always --dry-run db");
-	expect_advice("blog", "swarmctl stack plan -c FILE blog");
+	expect_advice("blog", "swarmctl stack plan --resolve-image always -c FILE blog");
 	put(PB__KIND__KIND_STACK, "blog", "files: \"stack.yml\"");
-	expect_advice("blog", "swarmctl stack plan -c stack.yml blog");
+	expect_advice("blog", "swarmctl stack plan --resolve-image always -c stack.yml blog");
 	put_service("hook",
 		    "stack_id: shop spec { name: \"shop_web-pre-start-0\" " COMPOSE
 		    "labels { key: \"swarm.pre-start-of\" value: shop_web } " IMAGE(OLD) "}");
@@ -251,6 +252,38 @@ static void the_advice_suits_how_the_service_was_deployed(void **state)
 		"hook",
 		"swarmctl up -p shop -f compose.yml -f 'my prod.yml' --pull always --dry-run web");
 	expect_advice("alone", "(swarmctl service update --image db:1 alone)");
+}
+
+static bool is_same_as(const char *earlier_index, const char *answer_text)
+{
+	sw_automsg Pb__ResolveReply *answer =
+		msg_text_read(&pb__resolve_reply__descriptor, answer_text);
+	sw_autostrv char **same = same_images_list(w->store, answer);
+
+	return sw_strv_has(same, earlier_index);
+}
+
+static void an_index_changes_only_with_the_images_of_the_nodes(void **state)
+{
+	const char *other_arm = "digest: second manifests: amd manifests: arm2 "
+				"platforms: \"linux/amd64\" platforms: \"linux/arm64\"";
+
+	(void)state;
+	put(PB__KIND__KIND_IMAGE, "amd", "image_id: a digest: amd index_digests: first");
+	assert_true(is_same_as("first", other_arm));
+	assert_false(is_same_as("first", "digest: second manifests: amd2 manifests: arm"));
+	assert_false(is_same_as("first", "digest: second"));
+
+	put_service("app", "spec { name: app task { container { image: app } placement { "
+			   "image_platforms { digest: first platforms: \"linux/amd64\" } } } }");
+	assert_true(is_same_as("first", other_arm));
+	put(PB__KIND__KIND_NODE, "pi", "spec { } description { platform { arch: arm64 } }");
+	assert_false(is_same_as("first", other_arm)); /* it could run there now */
+
+	put(PB__KIND__KIND_IMAGE, "amd", "index_digests: both");
+	assert_true(is_same_as("both", other_arm));
+	put(PB__KIND__KIND_IMAGE, "arm", "image_id: b digest: arm index_digests: both");
+	assert_false(is_same_as("both", other_arm));
 }
 
 int main(void)
@@ -261,6 +294,7 @@ int main(void)
 		TEST(some_clusters_ask_no_registry),
 		TEST(only_tags_of_pulled_images_are_asked_about),
 		TEST(each_newer_image_is_announced_once),
+		TEST(an_index_changes_only_with_the_images_of_the_nodes),
 		TEST(a_notice_follows_deploys_and_rollbacks),
 		TEST(an_answer_from_before_a_deploy_announces_nothing),
 		TEST(the_advice_suits_how_the_service_was_deployed),

@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/overview/image_check.h"
+#include "manager/overview/same_images.h"
 #include "proto/image_name.h"
 #include "proto/methods.h"
 #include "proto/peer.pb-c.h"
@@ -23,6 +24,7 @@ struct image_checker {
 	bool has_begun;
 	struct sw_strmap tags;         /* from image_check_list_tags */
 	size_t position;               /* of the tag that is asked about, or comes next */
+	bool wants_index;              /* that tag has moved, so it is asked about a second time */
 	struct sw_strmap silent_hosts; /* a set of registries that are not asked again */
 	struct image_check_result result;
 };
@@ -39,6 +41,7 @@ static void forget_check(struct image_checker *checker)
 	checker->silent_hosts = (struct sw_strmap){0};
 	checker->result = (struct image_check_result){0};
 	checker->position = 0;
+	checker->wants_index = false;
 	checker->has_begun = false;
 }
 
@@ -80,13 +83,25 @@ static void end_on_committed(void *arg, int rc, const struct sw_error *err)
 	end_waiting(checker, rc == 0 ? 0 : RETRY_MS);
 }
 
-static void store_answer(struct image_checker *checker, const char *digest)
+static void store_answer(struct image_checker *checker, const Pb__ResolveReply *reply)
 {
 	const struct proposer *proposer = &checker->control->env.proposer;
 	struct store_tx *tx = store_tx_new(checker->control->env.store, wall_ms(checker->control));
+	sw_autostrv char **same = same_images_list(checker->control->env.store, reply);
+	sw_autostrv char **others = NULL;
 
-	image_check_record_answer(tx, proposer->rand,
-				  checker->tags.entries[checker->position].value, digest);
+	for (char **reference = checker->tags.entries[checker->position].value; *reference != NULL;
+	     reference++) {
+		const char *own_digest = strchr(*reference, '@') + 1;
+
+		if (sw_strv_has(same, own_digest)) /* this ends an earlier finding */
+			image_check_record_answer(tx, proposer->rand, (char *[]){*reference, NULL},
+						  own_digest);
+		else
+			others = sw_strv_add(others, *reference);
+	}
+	if (others != NULL)
+		image_check_record_answer(tx, proposer->rand, others, reply->digest);
 	if (store_tx_is_empty(tx))
 		answer_on_committed(checker, 0, NULL);
 	else
@@ -118,6 +133,20 @@ static void pass_over_tag(struct image_checker *checker, const char *reason)
 	checker->position++;
 }
 
+/* Only the new index itself, which may count against a quota, says whose image has changed. */
+static bool has_index_moved(const struct image_checker *checker, const char *digest)
+{
+	for (char **reference = checker->tags.entries[checker->position].value; *reference != NULL;
+	     reference++) {
+		const char *deployed = strchr(*reference, '@') + 1;
+
+		if (!sw_streq(deployed, digest) &&
+		    same_images_is_index(checker->control->env.store, deployed))
+			return true;
+	}
+	return false;
+}
+
 static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	const Pb__ResolveReply *reply = (const Pb__ResolveReply *)m;
@@ -129,8 +158,14 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 		end_waiting(checker, 0);
 		return;
 	}
+	checker->wants_index =
+		has_digest && !checker->wants_index && has_index_moved(checker, reply->digest);
+	if (checker->wants_index) {
+		end_waiting(checker, 0);
+		return;
+	}
 	if (has_digest) {
-		store_answer(checker, reply->digest);
+		store_answer(checker, reply);
 		return;
 	}
 	/* That includes a registry which asks us to slow down. */
@@ -163,7 +198,7 @@ static void ask_about_next_tag(struct image_checker *checker)
 
 	request.name = tag;
 	request.auth = logins;
-	request.wants_only_digest = true;
+	request.wants_only_digest = !checker->wants_index;
 	begin_waiting(checker);
 	rpc_call_unary(channel, &resolve_method, &request.base, CALL_TIMEOUT_MS, resolve_on_reply,
 		       checker);

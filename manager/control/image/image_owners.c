@@ -74,6 +74,28 @@ int image_owners_add(struct store_tx *tx, uint64_t row_id, const Pb__ImageOwner 
 	return 0;
 }
 
+void image_owners_give_up_name(Pb__Image *image, const char *name)
+{
+	for (size_t i = 0; i < image->n_owners; i++)
+		if (image_owner_gave_name(image->owners[i], name) &&
+		    image->owners[i]->n_later_builds == 0)
+			image->owners[i]->n_later_builds = 1;
+}
+
+bool image_owners_have_given_up(const Pb__Image *image, const char *name)
+{
+	bool has_given_up = false;
+
+	for (size_t i = 0; i < image->n_owners; i++) {
+		if (!image_owner_gave_name(image->owners[i], name))
+			continue;
+		if (image->owners[i]->n_later_builds == 0)
+			return false;
+		has_given_up = true;
+	}
+	return has_given_up;
+}
+
 const Pb__Image *image_owners_find_latest(const struct store *store, const Pb__ImageOwner *owner)
 {
 	struct store_iter it = {0};

@@ -13,6 +13,10 @@ int image_owners_add(struct store_tx *tx, uint64_t row_id, const Pb__ImageOwner 
 
 /** Returns the latest build of the owner's service, or NULL. */
 const Pb__Image *image_owners_find_latest(const struct store *store, const Pb__ImageOwner *owner);
+/** Makes the image an earlier build of the services that gave it the name, so that they build again. */
+void image_owners_give_up_name(Pb__Image *image, const char *name);
+/** Whether only services that have gone on from this build gave it the name. */
+bool image_owners_have_given_up(const Pb__Image *image, const char *name);
 
 /** The images that services use now, or would use after any rollback. The maps are sets. */
 struct needed_images {

@@ -7,6 +7,7 @@
 #include "manager/control/operator/rights.h"
 #include "manager/store/features.h"
 #include "proto/container.h"
+#include "proto/image/removed_tag.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
 
@@ -71,6 +72,48 @@ void image_tags_forget(struct store_tx *tx, const char *name)
 		store_tx_remove(tx, PB__KIND__KIND_IMAGE_TAG, id_of(name));
 }
 
+/* Returns the full name of the tag in NAME:TAG@DIGEST, or NULL for a reference of another form. */
+static char *tag_of_pinned(const char *reference)
+{
+	sw_autofree char *without_tag = image_without_ignored_tag(reference);
+
+	return sw_streq(without_tag, reference) ? NULL : image_full_name(reference);
+}
+
+static bool is_deployed(const struct store *store, const char *name)
+{
+	struct store_iter it = {0};
+	const char *reference;
+
+	for (const struct store_object *o;
+	     (o = store_next(store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__TaskSpec *task = ((const Pb__Service *)o)->spec->task;
+
+		for (size_t i = 0; (reference = container_nth_image(task->container, i)) != NULL;
+		     i++) {
+			sw_autofree char *tag = tag_of_pinned(reference);
+
+			if (tag != NULL && sw_streq(tag, name))
+				return true;
+		}
+	}
+	return false;
+}
+
+void image_tags_remove_by_hand(struct store_tx *tx, const char *name)
+{
+	if (is_deployed(store_tx_get_store(tx), name))
+		move_tag(tx, name, REMOVED_TAG_DIGEST, /* is_by_hand */ true);
+	else
+		image_tags_forget(tx, name);
+}
+
+static bool awaits_deploy(const struct store_tx *tx, const Pb__ImageTag *tag)
+{
+	return sw_streq(tag->digest, REMOVED_TAG_DIGEST) &&
+	       is_deployed(store_tx_get_store(tx), tag->name);
+}
+
 static void remove_digests_of(const Pb__Image *image, struct sw_strmap *digests)
 {
 	sw_strmap_remove(digests, image->image_id);
@@ -114,7 +157,7 @@ void image_tags_forget_unused(struct store_tx *tx)
 	}
 	tags = (struct store_iter){0};
 	while ((tag = next_old_tag(tx, &tags)) != NULL)
-		if (sw_strmap_has(&unused, tag->digest))
+		if (sw_strmap_has(&unused, tag->digest) && !awaits_deploy(tx, tag))
 			store_tx_remove(tx, PB__KIND__KIND_IMAGE_TAG, tag->id);
 	sw_strmap_fini(&unused, NULL);
 }
@@ -132,14 +175,6 @@ void image_tags_note_answer(struct control *c, const char *name, const char *dig
 	answer->heard_ms = now_ms;
 	memcpy(answer->digest, digest, digest_size);
 	free(sw_strmap_set(&c->registry_answers, name, answer));
-}
-
-/* Returns the full name of the tag in NAME:TAG@DIGEST, or NULL for a reference of another form. */
-static char *tag_of_pinned(const char *reference)
-{
-	sw_autofree char *without_tag = image_without_ignored_tag(reference);
-
-	return sw_streq(without_tag, reference) ? NULL : image_full_name(reference);
 }
 
 static void follow_image(const struct control *c, struct store_tx *tx, const char *reference)

@@ -3,27 +3,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "proto/network/database_port.h"
 #include "proto/network/ports.h"
-
-/* Returns NULL unless that is the usual port of a database, and of little else. */
-static const char *name_database(uint32_t port)
-{
-	static const struct {
-		uint32_t port;
-		const char *name;
-	} databases[] = {
-		{1433, "SQL Server"},   {1521, "Oracle"},        {2379, "etcd"},
-		{3306, "MySQL"},        {5432, "PostgreSQL"},    {5984, "CouchDB"},
-		{6379, "Redis"},        {7687, "Neo4j"},         {8086, "InfluxDB"},
-		{9042, "Cassandra"},    {9200, "Elasticsearch"}, {11211, "Memcached"},
-		{26257, "CockroachDB"}, {27017, "MongoDB"},
-	};
-
-	for (size_t i = 0; i < SW_COUNT(databases); i++)
-		if (databases[i].port == port)
-			return databases[i].name;
-	return NULL;
-}
 
 static bool is_on_all_addresses(const Pb__PortConfig *p)
 {
@@ -53,7 +34,7 @@ static char *describe(const char *service, const Pb__PortConfig *p)
 			   "\"127.0.0.1:%u:%u\", or not at all: other services need no published "
 			   "port, and you "
 			   "can use \"swarmctl port-forward %s %u\"",
-			   service, port, name_database(p->target),
+			   service, port, database_name_of_port(p->target),
 			   is_ingress ? "every node" : "its node", p->published ?: p->target,
 			   p->target, service, p->target);
 }
@@ -72,7 +53,7 @@ void database_ports_add_warnings(const struct store *store, const Pb__ServiceSpe
 
 		n_covered = ports_next_range(spec->ports + i, spec->n_ports - i, &p);
 		/* A wide range has such a number only by chance. */
-		if (p.extra_ports > 0 || name_database(p.target) == NULL ||
+		if (p.extra_ports > 0 || database_name_of_port(p.target) == NULL ||
 		    !is_on_all_addresses(&p))
 			continue;
 		bool was_open =
