@@ -20,7 +20,7 @@ const struct cli_exit_status cli_exit_statuses[] = {
 	{0, "Success (for stack deploy, the stack has converged)"},
 	{EXIT_FAILED, "The command failed"},
 	{EXIT_USAGE, "The command line is invalid"},
-	{EXIT_TIMEOUT, "The command timed out"},
+	{EXIT_TIMEOUT, "The command timed out, or a deploy could not check a tag"},
 	{EXIT_UNREACHABLE, "No manager or agent could be reached"},
 	{EXIT_PAUSED, "An update failed and was paused"},
 	{EXIT_ROLLED_BACK, "An update failed and was rolled back"},

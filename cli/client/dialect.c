@@ -21,6 +21,7 @@ static const struct dialect compose = {
 	.start_is_enough = true,
 	.fails_on_unhealthy = true,
 	.scale_deploys = true,
+	.run_deploys = true,
 	.needs_start_period = true,
 	.kills_one_offs = true,
 	.stops_before_removal = true,

@@ -57,10 +57,14 @@ int cmd_compose_create(struct cli *cli, struct sw_error *err)
 {
 	sw_auto(compose_view) struct compose_view before = {0}, v = {0};
 	sw_auto(deploy_command) struct deploy_command c;
+	bool is_up = cli_shared_flag(cli, "no-start");
 
 	deploy_command_init(&c, cli, &v.files);
 	c.intent.no_start = true;
-	if (deploy_command_read_compose_options(&c, dialect()->default_pull, err) != 0 ||
+	/* As in Compose, `create` builds and pulls only what is missing. */
+	c.intent.build.reuses_images = !is_up;
+	if (deploy_command_read_compose_options(&c, is_up ? dialect()->default_pull : "missing",
+						err) != 0 ||
 	    deploy_command_read_plan_options(&c, err) != 0 ||
 	    deploy_command_prepare(&c, "Deploying", err) != 0)
 		return err->code;
@@ -71,5 +75,5 @@ int cmd_compose_create(struct cli *cli, struct sw_error *err)
 	    deploy_command_apply(&c, err) != 0)
 		return err->code;
 	v.stack_id = c.deploy.reply->stack_id;
-	return wait_and_report(cli, &before, &v, err);
+	return wait_and_report(cli, &before, &v, err) ?: deploy_command_check_tags(&c, err);
 }

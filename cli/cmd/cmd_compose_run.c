@@ -1,6 +1,6 @@
 /*
- * `compose run`: runs a command with the settings that the files give a service. The project is
- * deployed as by `up SERVICE`, except for the service itself, which becomes a one-off task.
+ * `compose run`: runs a command with the settings that the files give a service. The service becomes
+ * a one-off task. What it needs and the cluster lacks is deployed as by `up SERVICE`.
  */
 #include "cli/cmd/cmd.h"
 
@@ -29,7 +29,7 @@
 struct run {
 	struct cli *cli;
 	Pb__ServiceSpec *spec; /* taken out of the project */
-	char **dependencies;   /* the full names of the services that are deployed for it */
+	char **dependencies;   /* the full names of the services that it depends on */
 };
 
 /* ---- the task's spec ---- */
@@ -207,6 +207,8 @@ static int take_service_out(struct run *r, struct deploy *d, struct sw_error *er
 	}
 	assert(r->spec != NULL); /* the loader refuses an unknown key */
 	stack->n_services = n_kept;
+	for (char **other = d->deployed_dependencies; other != NULL && *other != NULL; other++)
+		r->dependencies = sw_strv_add(r->dependencies, *other);
 	project->omitted_services = sw_strv_add(project->omitted_services, name);
 	if (check_format(d, err) != 0 || apply_options(r->cli, project, r->spec, err) != 0 ||
 	    request_fit_one_off(d, r->spec, err) != 0)
@@ -225,6 +227,8 @@ static int deploy_dependencies(struct run *r, uint64_t *ret_stack_id, struct sw_
 	/* A one-off command is no reason to update a database whose tag has moved. */
 	if (deploy_command_read_compose_options(&c, "missing", err) != 0)
 		return err->code;
+	if (!dialect()->run_deploys)
+		deploy_command_keep_release(&c);
 	c.intent.files.services = selection;
 	c.intent.docker.one_off = selection[0];
 	c.deploy.clear_away = c.intent.prunes ? remove_earlier_runs : NULL;
@@ -234,7 +238,7 @@ static int deploy_dependencies(struct run *r, uint64_t *ret_stack_id, struct sw_
 	    take_service_out(r, &c.deploy, err) != 0 || deploy_command_apply(&c, err) != 0)
 		return err->code;
 	*ret_stack_id = c.deploy.reply->stack_id;
-	return 0;
+	return deploy_command_check_tags(&c, err);
 }
 
 static int prepare_project(struct run *r, uint64_t *ret_stack_id, struct sw_error *err)

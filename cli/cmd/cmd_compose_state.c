@@ -722,12 +722,12 @@ static int scale_by_deploy(struct cli *cli, char *const *keys, struct sw_error *
 	sw_auto(deploy_command) struct deploy_command c;
 
 	deploy_command_init(&c, cli, &view.files);
-	if (deploy_command_read_compose_options(&c, dialect()->default_pull, err) != 0)
+	if (deploy_command_read_compose_options(&c, "missing", err) != 0)
 		return err->code;
 	c.intent.files.services = keys;
 	c.intent.scales = cli->args;
 	if (!dialect()->scale_deploys)
-		c.intent.recreate = PB__RECREATE__RECREATE_NONE;
+		deploy_command_keep_release(&c);
 	return up_run(&c, &view, /* is_detached */ true, err);
 }
 

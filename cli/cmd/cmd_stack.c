@@ -90,10 +90,11 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	    deploy_command_prepare(&c, "Deploying", err) != 0 || deploy_command_apply(&c, err) != 0)
 		return err->code;
 	if (!c.intent.will_wait)
-		return 0;
+		return deploy_command_check_tags(&c, err);
 	return wait_until_converged(cli_waiting(cli), c.deploy.reply->stack_id,
 				    0 /* all services */,
-				    /* rollback_requested */ false, err);
+				    /* rollback_requested */ false, err)
+		       ?: deploy_command_check_tags(&c, err);
 }
 
 int cmd_stack_plan(struct cli *cli, struct sw_error *err)

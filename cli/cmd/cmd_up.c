@@ -129,7 +129,7 @@ int up_run(struct deploy_command *c, struct compose_view *view, bool is_detached
 
 	if (rc != 0) /* one that was harmless so far may be the cause */
 		remarks_print(&out->remarks, NULL);
-	return rc;
+	return rc ?: deploy_command_check_tags(c, err);
 }
 
 int cmd_up(struct cli *cli, struct sw_error *err)

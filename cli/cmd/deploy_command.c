@@ -2,6 +2,7 @@
 #include "cli/backup/kept_release.h"
 #include "proto/deploy/missing_parts.h"
 
+#include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
@@ -134,6 +135,16 @@ int deploy_command_read_compose_options(struct deploy_command *c, const char *de
 		return err->code;
 	intent->build.may_pull = intent->pull.choice != PULL_FORBIDDEN;
 	return deploy_read_build_style(cli, &intent->build.style, err);
+}
+
+void deploy_command_keep_release(struct deploy_command *c)
+{
+	struct deploy_intent *intent = &c->intent;
+
+	intent->keeps_release = true;
+	intent->recreate = PB__RECREATE__RECREATE_NONE;
+	intent->build.reuses_images = intent->build.keeps_deployed = true;
+	intent->pull.keeps_deployed = intent->pull.policy != RESOLVE_ALWAYS;
 }
 
 int deploy_command_read_plan_options(struct deploy_command *c, struct sw_error *err)
@@ -285,7 +296,7 @@ int deploy_command_apply(struct deploy_command *c, struct sw_error *err)
 	struct waiting *waiting = cli_waiting(c->cli);
 
 	if (is_worth_reporting(d))
-		plan_print_outcome(d->out, d->reply, "the file");
+		plan_print_outcome(d->out, d->reply, d->unchecked_tags == NULL ? "the file" : NULL);
 	note_entry(d, waiting);
 	note_change(c);
 	offer_facts(d, waiting);
@@ -293,6 +304,25 @@ int deploy_command_apply(struct deploy_command *c, struct sw_error *err)
 	if (!c->intent.will_wait)
 		return 0;
 	return wait_for_disks(waiting, d->project->spec, d->reply->changed, err);
+}
+
+int deploy_command_check_tags(const struct deploy_command *c, struct sw_error *err)
+{
+	const struct deploy *d = &c->deploy;
+
+	if (d->unchecked_tags == NULL || c->cli->exit_status != 0)
+		return 0;
+	sw_auto(sw_buf) struct sw_buf tags = SW_BUF_INIT(400);
+
+	for (char **tag = d->unchecked_tags; *tag != NULL; tag++)
+		sw_buf_addf(&tags, "%s%s", tags.len > 0 ? ", " : "", *tag);
+	msg_cleanup(&c->cli->waiting.data_change); /* there is nothing to take back */
+	return sw_fail(err, SW_ETIMEOUT,
+		       "the rest was applied, but a registry is away, so these tags may have newer "
+		       "images: %s. Run the command again later, or add \"%s\"",
+		       sw_buf_str(&tags),
+		       d->intent->rules == RULES_CHOSEN_COMPOSE ? "--pull missing"
+								: "--resolve-image changed");
 }
 
 static bool awaits_kept_files(const struct deploy *d)

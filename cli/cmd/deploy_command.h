@@ -25,6 +25,8 @@ void deploy_command_init(struct deploy_command *c, struct cli *cli, struct compo
 /** For `up`, `create`, `run` and `scale`: the options that Compose has for those. */
 int deploy_command_read_compose_options(struct deploy_command *c, const char *default_pull,
 					struct sw_error *err) SW_MUST_CHECK;
+/** After that, for a command that is to use the deployed release, and change nothing of it. */
+void deploy_command_keep_release(struct deploy_command *c);
 /** For a command that may be a dry run: the options that say how to print a plan. */
 int deploy_command_read_plan_options(struct deploy_command *c, struct sw_error *err) SW_MUST_CHECK;
 
@@ -33,7 +35,9 @@ int deploy_command_prepare(struct deploy_command *c, const char *verb,
 			   struct sw_error *err) SW_MUST_CHECK;
 /** Applies, prints the outcome or the plan, and leaves to the command's waits what they need. */
 int deploy_command_apply(struct deploy_command *c, struct sw_error *err) SW_MUST_CHECK;
-/** Likewise for a rollback, which needs no preparation. */
+/** Ends a command that has worked otherwise: fails with SW_ETIMEOUT if a registry's outage has kept an image. */
+int deploy_command_check_tags(const struct deploy_command *c, struct sw_error *err) SW_MUST_CHECK;
+/** Like deploy_command_apply, for a rollback, which needs no preparation. */
 int deploy_command_roll_back(struct deploy_command *c, const char *ref, uint64_t generation,
 			     struct sw_error *err) SW_MUST_CHECK;
 

@@ -14,6 +14,8 @@ void deploy_fini(struct deploy *d)
 	deploy_forget_facts(d);
 	build_outcome_fini(&d->builds);
 	free(d->commit);
+	sw_strv_free(d->unchecked_tags);
+	sw_strv_free(d->deployed_dependencies);
 	sw_strv_free(d->selected_services);
 	sw_strmap_fini(&d->refused_images, free);
 	msg_cleanup(&d->agreed);

@@ -30,6 +30,8 @@ struct deploy {
 	struct sending *files;
 	struct build_outcome builds;
 	bool has_unresolved_image;       /* a registry has not said what one of the tags names */
+	char **unchecked_tags;           /* as in struct resolver; none in a dry run */
+	char **deployed_dependencies;    /* under `keeps_release`, by their full names */
 	struct sw_strmap refused_images; /* as in struct resolver */
 	char *commit;
 	char **selected_services; /* the full names of those that the files have given to the request */

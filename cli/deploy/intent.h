@@ -25,19 +25,24 @@ struct deploy_intent {
 
 	/* Rules without builds_images build only with BUILD_ALL. */
 	struct build_terms build;
-	bool builds_in_dry_run;
 	struct pull_terms pull;
+	bool builds_in_dry_run;
 	bool sends_logins; /* the nodes get the user's logins for the images' registries */
 	struct docker_terms docker;
 
 	Pb__Recreate recreate;
+	/*
+	 * The command is no deploy of the files: it adds what the named services lack, with the deployed images
+	 * and files, and changes nothing that is deployed. `recreate` must be RECREATE_NONE.
+	 */
+	bool keeps_release;
 	bool prunes;          /* removes what the files no longer declare */
 	bool ignores_orphans; /* otherwise there is a warning about such services */
 	bool renews_anonymous_volumes;
 	bool carries_data; /* where a mount gets another source, copies the files of the old one */
-	char *const *carries; /* OLD or OLD=NEW, as the user has named them, or NULL */
-	bool prunes_files;    /* this and the next are as in project_terms */
+	bool prunes_files; /* this and the next are as in project_terms */
 	char *const *resets;
+	char *const *carries; /* OLD or OLD=NEW, as the user has named them, or NULL */
 	bool reruns_finished; /* containers that have exited run again, although they are unchanged */
 	bool no_start;
 	bool skips_backup;  /* despite "before: deploy" */

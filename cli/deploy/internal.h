@@ -27,6 +27,16 @@ int deploy_pin_images(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 int deploy_pin_late(struct deploy *d, const struct sw_strmap *images,
 		    struct sw_error *err) SW_MUST_CHECK;
 
+/* held_databases.c */
+/** Pins each database with written data to the image that it has, unless it was asked to follow its tag. */
+int deploy_hold_databases(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
+
+/* release.c, for an intent with `keeps_release` */
+/** Takes the dependencies that are not to be created out of the project, with their builds and files. */
+void deploy_leave_out_dependencies(struct deploy *d);
+/** Gives the prepared spec the deployed dependencies, networks, backups and standbys in place of the files'. */
+void deploy_restore_release(struct deploy *d);
+
 /* early_review.c */
 /** If a person is there and builds lie ahead, asks about a dry run's risks. Sets d->agreed. */
 int deploy_review_early(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;

@@ -33,6 +33,8 @@ struct project_terms deploy_project_terms(const struct deploy *d)
 		.is_dry_run = d->intent->is_dry_run,
 		.prunes_files = d->intent->prunes_files,
 		.resets = d->intent->resets,
+		.keeps_deployed = d->intent->keeps_release,
+		.tries_own_files = d->intent->build.policy == BUILD_ALL,
 	};
 }
 
@@ -106,6 +108,7 @@ int deploy_pin_images(struct deploy *d, struct sw_error *err)
 	struct resolver resolver = {d->client, d->out, deploy_latest_facts(d), intent->sends_logins,
 				    d->builds.unbuilt_images};
 	resolver.has_failed_lookup = &d->has_unresolved_image;
+	resolver.unchecked_tags = intent->is_dry_run ? NULL : &d->unchecked_tags;
 	resolver.refusals = deploy_checks_starts(d) ? &d->refused_images : NULL;
 	const Pb__StackSpec *spec = d->project->spec;
 
@@ -157,13 +160,20 @@ static int send_logins(struct deploy *d, struct sw_error *err)
 
 int deploy_prepare(struct deploy *d, struct sw_error *err)
 {
+	if (d->intent->keeps_release)
+		deploy_leave_out_dependencies(d);
 	if (request_fit(d, d->project->spec, err) != 0 || send_files(d, err) != 0 ||
-	    check_early(d, err) != 0 || deploy_review_early(d, err) != 0)
+	    check_early(d, err) != 0 || deploy_hold_databases(d, err) != 0 ||
+	    deploy_review_early(d, err) != 0)
 		return err->code;
 	if (deploy_build_images(d, err) != 0 || deploy_read_after_builds(d, err) != 0 ||
 	    deploy_pin_images(d, err) != 0)
 		return err->code;
-	return send_logins(d, err);
+	if (send_logins(d, err) != 0)
+		return err->code;
+	if (d->intent->keeps_release)
+		deploy_restore_release(d);
+	return 0;
 }
 
 bool deploy_plan_is_partial(const struct deploy *d)

@@ -39,6 +39,8 @@ static unsigned needs_of_specs(const struct deploy *d, const struct facts *known
 		needs |= FACT_DIGESTS;
 	if (fit_depends_on_nodes(d->project->spec))
 		needs |= FACT_NODES;
+	if (d->intent->keeps_release && known->stack != NULL)
+		needs |= FACT_NETWORKS;
 	if (will_check_routes(d, known))
 		needs |= FACT_ROUTES;
 	if (facts_have(known, FACT_FORMAT))

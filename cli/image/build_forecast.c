@@ -42,8 +42,7 @@ static const char *find_deployed_name(const struct service_image *image)
 	return NULL;
 }
 
-/* Returns NULL if no node has such an image. */
-static const Pb__Image *find_by_digest(const struct project *p, const char *digest)
+const Pb__Image *forecast_find_by_digest(const struct project *p, const char *digest)
 {
 	for (size_t i = 0; *digest != 0 && i < p->inventory.images.n_items; i++) {
 		const Pb__Image *image = (const Pb__Image *)p->inventory.images.items[i];
@@ -63,7 +62,7 @@ static const Pb__Image *find_earlier_image(const struct service_image *image)
 	const char *deployed = find_deployed_name(image);
 
 	if (deployed != NULL && image_is_pinned(deployed))
-		return find_by_digest(p, digest_in(deployed));
+		return forecast_find_by_digest(p, digest_in(deployed));
 	return inventory_find_for_project(&p->inventory, image->section->image, p->stack->name,
 					  image->section->service);
 }
@@ -146,7 +145,8 @@ static void read_cached_image(struct service_image *image, const Pb__BuildForeca
 	f->image_id = sw_strdup(answer->image_id);
 	f->digest = sw_strdup(answer->digest);
 	/* A new label or command makes a new image out of cached steps. */
-	f->is_new = !is_deployed && find_by_digest(image->project, answer->image_id) == NULL;
+	f->is_new =
+		!is_deployed && forecast_find_by_digest(image->project, answer->image_id) == NULL;
 	if (!f->is_new && image->section->no_cache)
 		f->doubt = sw_strdup("with \"no_cache\", all its steps would run again");
 	else if (!f->is_new && image->section->pull)

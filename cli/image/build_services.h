@@ -30,6 +30,8 @@ struct service_image {
 	const struct compose_build *section;
 	const Pb__Image
 		*existing; /* the one that is used instead of a build, if the cluster has it */
+	const char *
+		deployed_digest; /* if not NULL, the service is pinned to this, which `existing` has */
 	bool needs_build, shares_name;
 	const struct service_image **awaited; /* the builds that end before this one begins */
 	size_t n_awaited;
@@ -48,5 +50,7 @@ bool forecast_without_builder(struct service_image *image);
 int forecast_ask_builder(struct service_image *image, struct client *c,
 			 struct build_request *request, const struct build_observer *observer,
 			 struct sw_error *err) SW_MUST_CHECK;
+/** Returns NULL if no node has such an image. */
+const Pb__Image *forecast_find_by_digest(const struct project *p, const char *digest);
 /** Gives the services the images that the builds would give them, as far as those exist. */
 void forecast_apply(const struct project *p, struct build_outcome *ret);

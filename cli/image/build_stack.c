@@ -40,6 +40,8 @@ static const char *digest_of(const struct service_image *image)
 {
 	if (image->built != NULL)
 		return *image->built->digest != 0 ? image->built->digest : NULL;
+	if (image->deployed_digest != NULL)
+		return image->deployed_digest;
 	if (image->existing == NULL)
 		return image->forecast.is_new ? NULL : image->forecast.digest;
 	const Pb__ImageOwner *owner =
@@ -291,6 +293,28 @@ static int build_service_image(void *arg, struct client *c, const struct build_o
 
 /* ---- a project's builds ---- */
 
+/* Returns false unless the stack has deployed a build under the image's name, and some node has that. */
+static bool keep_deployed_build(const struct project *p, struct service_image *image)
+{
+	const char *released = NULL;
+
+	for (size_t i = 0; i < p->stack->spec->n_services; i++) {
+		const Pb__ServiceSpec *s = p->stack->spec->services[i];
+
+		if (sw_streq(s->name, image->section->service))
+			released = resolve_find_released(&p->facts->services, s,
+							 s->task->container->image);
+	}
+	const char *digest = released != NULL ? strchr(released, '@') + 1 : "";
+	const Pb__Image *found = forecast_find_by_digest(p, digest);
+
+	if (found == NULL || !found->local || inventory_find_holder(&p->inventory, found) == NULL)
+		return false;
+	image->existing = found;
+	image->deployed_digest = digest;
+	return true;
+}
+
 /*
  * An image that the cluster built is built again, so that edits to its sources show. A deploy could
  * not repeat a build with arguments from the command line, so it uses that one, as Compose does.
@@ -308,16 +332,19 @@ static int decide(const struct project *p, struct service_image *image, struct s
 				      ? owner->has_extra_args
 				      : found == inventory_find_image(&p->inventory, other_name);
 	bool will_do = p->terms->policy == BUILD_NONE;
+	bool rebuilds = dialect()->rebuilds && !p->terms->reuses_images;
 
+	if (p->terms->keeps_deployed && p->terms->policy != BUILD_ALL &&
+	    keep_deployed_build(p, image))
+		return 0;
 	if (p->terms->policy == BUILD_MISSING && !section->always) {
 		will_do = found != NULL && inventory_find_holder(&p->inventory, found) != NULL &&
-			  (!found->local || section->no_cache || has_extra_args ||
-			   !dialect()->rebuilds);
+			  (!found->local || section->no_cache || has_extra_args || !rebuilds);
 		if (!will_do && section->may_pull && p->terms->may_pull && owner == NULL &&
 		    (tagged == NULL || !tagged->local) &&
 		    resolve_ask_registry(p->client, section->image, &will_do, err) != 0)
 			return err->code;
-		if (will_do && dialect()->rebuilds && !p->out->is_quiet)
+		if (will_do && rebuilds && !p->out->is_quiet)
 			fprintf(p->out->out, "Using the existing image %s; --build rebuilds it\n",
 				section->image);
 	}
@@ -361,6 +388,39 @@ static int run_builds(const struct project *p, struct sw_error *err)
 			       only_forecasts ? forecast_service_image : build_service_image, err);
 }
 
+static void comparison_on_step(const Pb__BuildStepEvent *step, void *arg)
+{
+	(void)step;
+	(void)arg;
+}
+
+static bool comparison_should_continue(void *arg)
+{
+	(void)arg;
+	return true;
+}
+
+/* Says nothing if the builder can't tell. Sources from which nothing could be built differ too. */
+static void warn_of_other_sources(struct service_image *image)
+{
+	static const struct build_observer silent = {comparison_on_step,
+						     comparison_should_continue};
+	const struct forecast *f = &image->forecast;
+	struct sw_error err;
+
+	if (image->existing == NULL || !image->existing->local || forecast_without_builder(image))
+		return;
+	int rc = forecast_service_image(image, image->project->client, &silent, &err);
+	bool is_other = f->image_id != NULL && !sw_streq(f->image_id, image->existing->image_id);
+
+	if (rc == SW_EINVAL || rc == SW_ENOTFOUND || (rc == 0 && (f->is_new || is_other)))
+		reporter_warn(image->project->out,
+			      "service %s uses %s image, whose sources differ from those here; to "
+			      "build these, add --build",
+			      image->section->service,
+			      image->deployed_digest != NULL ? "the deployed" : "an earlier");
+}
+
 /* A service runs its own build, or else the last one of the project that has its image's name. */
 static void pin_service(const struct project *p, const Pb__ServiceSpec *s)
 {
@@ -382,7 +442,7 @@ static void pin_service(const struct project *p, const Pb__ServiceSpec *s)
 	if (chosen->needs_build && p->terms->only_forecasts) /* forecast_apply has seen to it */
 		return;
 	/* While the tag leads to it, the usual rules about tags and registries apply. */
-	if (chosen->built == NULL &&
+	if (chosen->built == NULL && chosen->deployed_digest == NULL &&
 	    (image_is_pinned(container->image) ||
 	     chosen->existing == inventory_find_image(&p->inventory, container->image)))
 		return;
@@ -423,6 +483,9 @@ int build_stack_images(struct client *c, struct reporter *out, const struct fact
 		.via_manager = client_is_remote(c) || (has_owners && facts->nodes.n_items > 1),
 		.images = sw_new_n(struct service_image, stack->n_builds),
 	};
+	/* Compose's own `up` builds no more than its other commands, so its users expect nothing else. */
+	bool compares_sources = terms->reuses_images && terms->policy == BUILD_MISSING &&
+				dialect()->rebuilds && !terms->only_forecasts;
 	int rc = 0;
 
 	if (terms->policy != BUILD_NONE)
@@ -433,6 +496,8 @@ int build_stack_images(struct client *c, struct reporter *out, const struct fact
 	}
 	if (rc == 0)
 		rc = run_builds(&p, err);
+	for (size_t i = 0; rc == 0 && compares_sources && i < stack->n_builds; i++)
+		warn_of_other_sources(&p.images[i]);
 	for (size_t i = 0; i < stack->n_builds; i++)
 		ret->has_built |= p.images[i].built != NULL;
 	for (size_t i = 0; i < stack->n_builds && !terms->style.is_quiet && !out->is_brief; i++)

@@ -20,6 +20,8 @@ struct build_terms {
 	bool may_pull;        /* an image from a registry may take the place of a build */
 	Pb__DeployTurn *turn; /* of the deploy that is going to use the images, or NULL */
 	struct build_style style;
+	bool reuses_images; /* BUILD_MISSING builds no image again, and warns if its sources differ */
+	bool keeps_deployed; /* so a service's deployed build goes before a later one; needs FACT_SERVICES */
 	bool only_forecasts;  /* for a dry run: nothing is built or recorded */
 	bool is_read_only;    /* so is the user's context, which therefore gets no forecasts */
 	bool asks_no_builder; /* a forecast then takes no time, and leaves each build in doubt */

@@ -6,6 +6,7 @@
 #include "cli/client/dialect.h"
 #include "cli/image/inventory.h"
 #include "proto/container.h"
+#include "proto/image/removed_tag.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
 
@@ -15,6 +16,7 @@ struct chooser {
 	struct pull_terms terms;
 	bool is_dry_run;
 	char *const *unbuilt_images;
+	const struct reporter *out;
 };
 
 int pull_terms_from_text(const char *text, const char *fallback, struct pull_terms *ret,
@@ -67,6 +69,14 @@ static bool is_refreshed(const struct compose_result *stack, struct pull_terms t
 	if (terms.policy == RESOLVE_ALWAYS)
 		return !file_says_missing(stack, s);
 	return sw_strv_has(stack->refreshed_services, s->name);
+}
+
+bool pull_policy_is_unstated(const struct compose_result *stack, struct pull_terms terms,
+			     const Pb__ServiceSpec *s)
+{
+	return terms.policy == RESOLVE_ALWAYS && terms.choice == PULL_AS_FILES_SAY &&
+	       *s->task->container->pull_policy == 0 &&
+	       !sw_strv_has(stack->refreshed_services, s->name);
 }
 
 Pb__ImageResolveRequest *pull_policy_make_lookup(const struct compose_result *stack,
@@ -192,6 +202,20 @@ static bool is_on_some_node(const struct chooser *c, const char *digest)
 	return false;
 }
 
+static const Pb__ImageTag *find_record(const struct chooser *c, const char *name)
+{
+	sw_autofree char *full_name = image_full_name(name);
+
+	SW_ASSERT(facts_have(c->facts, FACT_TAGS));
+	for (size_t i = 0; i < c->facts->tags.n_items; i++) {
+		const Pb__ImageTag *tag = (const Pb__ImageTag *)c->facts->tags.items[i];
+
+		if (sw_streq(tag->name, full_name))
+			return tag;
+	}
+	return NULL;
+}
+
 /*
  * Returns what the tag means on this cluster. Returns NULL if that is not on record, if the image is
  * missing, or if a build or a load decides.
@@ -199,18 +223,11 @@ static bool is_on_some_node(const struct chooser *c, const char *digest)
 static const Pb__ImageTag *find_tag(const struct chooser *c, const char *name)
 {
 	const Pb__Image *named = find_image(c, name);
-	sw_autofree char *full_name = image_full_name(name);
+	const Pb__ImageTag *tag = find_record(c, name);
 
-	SW_ASSERT(facts_have(c->facts, FACT_TAGS));
 	if (named != NULL && is_made_here(c, named, name))
 		return NULL;
-	for (size_t i = 0; i < c->facts->tags.n_items; i++) {
-		const Pb__ImageTag *tag = (const Pb__ImageTag *)c->facts->tags.items[i];
-
-		if (sw_streq(tag->name, full_name))
-			return is_on_some_node(c, tag->digest) ? tag : NULL;
-	}
-	return NULL;
+	return tag != NULL && is_on_some_node(c, tag->digest) ? tag : NULL;
 }
 
 bool pull_policy_has_image(const struct facts *facts, const struct compose_result *stack,
@@ -271,6 +288,13 @@ static bool follows_tag(const struct chooser *c, const Pb__ServiceSpec *s, const
 	return true;
 }
 
+static bool has_lost_its_tag(const struct chooser *c, const Pb__ServiceSpec *s, const char *name)
+{
+	const Pb__ImageTag *tag = find_record(c, name);
+
+	return tag != NULL && sw_streq(tag->digest, REMOVED_TAG_DIGEST) && follows_tag(c, s, tag);
+}
+
 /*
  * Handles an image under the policy `missing`. Pins *name, unless the managers are to choose, and then
  * returns false. `deployed` may be NULL.
@@ -284,7 +308,7 @@ static bool pin_without_registry(const struct chooser *c, const Pb__ServiceSpec 
 		pin_name(name, tag->digest);
 		return true;
 	}
-	if (deployed == NULL)
+	if (deployed == NULL || has_lost_its_tag(c, s, *name))
 		return false;
 	const Pb__Image *named = tag == NULL ? find_image(c, *name) : NULL;
 	bool is_another = named != NULL && !image_has_digest_of(named, deployed);
@@ -296,12 +320,44 @@ static bool pin_without_registry(const struct chooser *c, const Pb__ServiceSpec 
 	return true;
 }
 
+char *pull_policy_find_present(const struct facts *facts, const struct compose_result *stack,
+			       const Pb__ServiceSpec *s)
+{
+	const struct chooser c = {stack, facts, {.policy = RESOLVE_ALWAYS}};
+	const char *image = s->task->container->image;
+	sw_autofree char *name = sw_strdup(image);
+
+	if (!pin_without_registry(&c, s, &name, resolve_find_deployed(&facts->services, s, image)))
+		return NULL;
+	return take_ptr(&name);
+}
+
+/* Pins *name to the deployed release's image, if there is one. */
+static bool keep_released(const struct chooser *c, const Pb__ServiceSpec *s, char **name)
+{
+	const char *released = resolve_find_released(&c->facts->services, s, *name);
+
+	if (released == NULL)
+		return false;
+	const Pb__ImageTag *tag = facts_have(c->facts, FACT_TAGS) ? find_tag(c, *name) : NULL;
+
+	if (tag != NULL && tag->is_by_hand && !sw_ends_with(released, tag->digest))
+		reporter_warn(c->out,
+			      "another %s has been pulled, but the deployed one is used; for the "
+			      "registry's, add \"--pull always\"",
+			      *name);
+	msg_set_str(name, released);
+	return true;
+}
+
 /* Handles one of the service's images, and sets *looks_up if the managers are to find its digest. */
 static int choose_image(const struct chooser *c, const Pb__ServiceSpec *s, char **name,
 			bool *looks_up, struct sw_error *err)
 {
 	expand_short_id(c, name);
 	if (**name == 0 || image_is_pinned(*name) || sw_skip_prefix(*name, "sha256:") != NULL)
+		return 0;
+	if (c->terms.keeps_deployed && keep_released(c, s, name))
 		return 0;
 	const char *deployed = resolve_find_deployed(&c->facts->services, s, *name);
 
@@ -350,17 +406,21 @@ int pull_policy_resolve(const struct resolver *r, const struct compose_result *s
 			struct pull_terms terms, bool is_dry_run, struct sw_error *err)
 {
 	const Pb__StackSpec *spec = stack->spec;
-	const struct chooser c = {stack, r->facts, terms, is_dry_run, r->unbuilt_images};
+	const struct chooser c = {stack, r->facts, terms, is_dry_run, r->unbuilt_images, r->out};
 	sw_autofree Pb__ServiceSpec **fresh = sw_new_n(Pb__ServiceSpec *, spec->n_services + 1);
 	sw_autofree Pb__ServiceSpec **others = sw_new_n(Pb__ServiceSpec *, spec->n_services + 1);
 	sw_autofree Pb__ServiceSpec **held = sw_new_n(Pb__ServiceSpec *, spec->n_services + 1);
 	size_t n_fresh = 0, n_others = 0, n_held = list_held_services(&c, held);
 	enum resolve_policy policy_of_others =
 		terms.policy == RESOLVE_NEVER ? RESOLVE_NEVER : RESOLVE_IF_CHANGED;
+	struct resolver for_fresh = *r, for_others = *r;
 
+	for_fresh.unchecked_tags = for_others.unchecked_tags = NULL;
 	for (size_t i = 0; i < spec->n_services; i++) {
 		bool looks_up = is_refreshed(stack, terms, spec->services[i]);
 
+		if (looks_up) /* under "missing", no command promises the registry's image */
+			for_fresh.unchecked_tags = r->unchecked_tags;
 		if (has_pull_policies(stack, terms) &&
 		    choose_for_service(&c, spec->services[i], &looks_up, err) != 0)
 			return err->code;
@@ -369,8 +429,8 @@ int pull_policy_resolve(const struct resolver *r, const struct compose_result *s
 		else
 			others[n_others++] = spec->services[i];
 	}
-	if (resolve_images(r, fresh, n_fresh, RESOLVE_ALWAYS, err) != 0 ||
-	    resolve_images(r, others, n_others, policy_of_others, err) != 0)
+	if (resolve_images(&for_fresh, fresh, n_fresh, RESOLVE_ALWAYS, err) != 0 ||
+	    resolve_images(&for_others, others, n_others, policy_of_others, err) != 0)
 		return err->code;
 	resolve_warn_of_newer_images(r, held, n_held);
 	return 0;

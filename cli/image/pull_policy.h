@@ -12,6 +12,7 @@ struct pull_terms {
 		PULL_FORBIDDEN,
 		PULL_POLICIES_IGNORED, /* `policy` alone decides, as under a stack's rules */
 	} choice;
+	bool keeps_deployed; /* a tag that the stack has deployed means that image, wherever it has moved */
 };
 
 /** Parses the value of Compose's --pull. If `text` is NULL, `fallback` gives only the policy. */
@@ -32,6 +33,15 @@ unsigned pull_policy_needs(const struct compose_result *stack, struct pull_terms
 int pull_policy_resolve(const struct resolver *r, const struct compose_result *stack,
 			struct pull_terms terms, bool is_dry_run,
 			struct sw_error *err) SW_MUST_CHECK;
+/** Whether the service follows its tag in the registry although neither the command nor the file asks for that. */
+bool pull_policy_is_unstated(const struct compose_result *stack, struct pull_terms terms,
+			     const Pb__ServiceSpec *s);
+/**
+ * Returns the pinned name that `pull_policy: missing` would give the service, or NULL if that would ask
+ * the managers. Needs FACT_IMAGES and FACT_TAGS. The caller frees the result.
+ */
+char *pull_policy_find_present(const struct facts *facts, const struct compose_result *stack,
+			       const Pb__ServiceSpec *s);
 /**
  * Whether the cluster has an image under the service's tag, so that the policy `missing` fetches
  * nothing. Needs FACT_IMAGES and FACT_TAGS.

@@ -285,6 +285,9 @@ static void pin_image(const struct resolver *r, char **image, const Pb__Resolved
 		warn_about_lookup_error(r->out, *image, deployed_image, resolved);
 	if (r->has_failed_lookup != NULL && is_unknown && *resolved->error != 0)
 		*r->has_failed_lookup = true;
+	if (r->unchecked_tags != NULL && resolved->is_outage &&
+	    (keeps_image || resolved->unverified) && !sw_strv_has(*r->unchecked_tags, *image))
+		*r->unchecked_tags = sw_strv_add(*r->unchecked_tags, *image);
 	if (deployed_image != NULL && (is_unknown || digest_matches(resolved, deployed_image)))
 		msg_set_str(image, deployed_image);
 	else if (*resolved->pinned_name != 0 &&
@@ -310,6 +313,22 @@ const char *resolve_find_deployed(const struct object_list *deployed_services,
 	if (image == spec->task->container->image)
 		return find_deployed_image(deployed_services, spec);
 	return find_mounted_image(find_deployed_task(deployed_services, spec), image);
+}
+
+const char *resolve_find_released(const struct object_list *deployed_services,
+				  const Pb__ServiceSpec *spec, const char *image)
+{
+	const char *released = resolve_find_deployed(deployed_services, spec, image);
+
+	for (size_t i = 0; released == NULL && i < deployed_services->n_items; i++) {
+		const Pb__Service *s = (const Pb__Service *)deployed_services->items[i];
+		const char *other = s->spec->task->container->image;
+
+		if (!s->one_off && image_is_pinned(other) &&
+		    image_equal_ignoring_digest(other, image))
+			released = other;
+	}
+	return released;
 }
 
 static int pin_mounted_images(const struct resolver *r, Pb__ServiceSpec *spec,
@@ -346,6 +365,15 @@ static bool find_in_request(const Pb__ImageResolveRequest *request, const char *
 		if (sw_streq(request->images[*ret]->name, image))
 			return true;
 	return false;
+}
+
+const Pb__ResolvedImage *resolve_find_answer(const struct facts *facts, const char *image)
+{
+	size_t index;
+
+	if (facts->digests == NULL || !find_in_request(facts->lookup, image, &index))
+		return NULL;
+	return facts->digests->images[index];
 }
 
 #define LACKS_LOGIN_TEXT "needs your login, which the nodes lack: add --with-registry-auth"
@@ -476,7 +504,7 @@ static char *tag_of_kept_image(const struct resolver *r, const Pb__ServiceSpec *
 	return sw_strndup(deployed, strcspn(deployed, "@"));
 }
 
-static bool is_another_image(const Pb__ResolvedImage *resolved, const char *pinned_image)
+bool resolve_is_another_image(const Pb__ResolvedImage *resolved, const char *pinned_image)
 {
 	const char *digest = strchr(resolved->pinned_name, '@');
 
@@ -506,7 +534,8 @@ void resolve_warn_of_newer_images(const struct resolver *r, Pb__ServiceSpec *con
 
 		if (tag == NULL || !find_in_request(request, tag, &index))
 			continue;
-		if (is_another_image(reply->images[index], specs[i]->task->container->image))
+		if (resolve_is_another_image(reply->images[index],
+					     specs[i]->task->container->image))
 			reporter_warn(r->out,
 				      "service %s keeps its image although a newer %s exists, "
 				      "because its pull_policy is "

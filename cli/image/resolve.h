@@ -35,6 +35,8 @@ struct resolver {
 	 * caller frees. The deploy decides what that means, so there is no warning.
 	 */
 	struct sw_strmap *refusals;
+	/* If not NULL, this string vector gets each tag that keeps an earlier image because its registry is away. */
+	char ***unchecked_tags;
 };
 
 /**
@@ -73,6 +75,13 @@ bool resolve_depends_on_builds(const struct compose_result *stack);
 /** Returns the pinned name that is deployed for `image`, which points into `spec`, or NULL. */
 const char *resolve_find_deployed(const struct object_list *deployed_services,
 				  const Pb__ServiceSpec *spec, const char *image);
+/** Like resolve_find_deployed, but falls back on what another of the services runs under that tag. */
+const char *resolve_find_released(const struct object_list *deployed_services,
+				  const Pb__ServiceSpec *spec, const char *image);
+/** Returns the answer that facts->digests has for the name, or NULL. */
+const Pb__ResolvedImage *resolve_find_answer(const struct facts *facts, const char *image);
+/** Whether the registry has answered, and with another image than the one that the name is pinned to. */
+bool resolve_is_another_image(const Pb__ResolvedImage *resolved, const char *pinned_image);
 /** Returns the name with its current digest, or fails. The caller frees *ret. */
 int resolve_one_image(struct client *c, const char *image, char **ret,
 		      struct sw_error *err) SW_MUST_CHECK;

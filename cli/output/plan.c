@@ -114,7 +114,7 @@ void plan_print_outcome(const struct reporter *out, const Pb__StackApplyReply *r
 				print_done(f, verb, r->plan[i]);
 		}
 	print_lines(f, r->notes, r->n_notes);
-	if (!has_acted && !dialect()->has_compose_streams)
+	if (!has_acted && source != NULL && !dialect()->has_compose_streams)
 		print_no_changes(f, r, source);
 	fflush(f);
 }

@@ -10,7 +10,7 @@ struct plan_style {
 	bool shows_env;     /* otherwise the values of variables are hidden */
 };
 
-/** Says what a deploy has done. */
+/** Says what a deploy has done. `source` is NULL if the stack is not known to match it. */
 void plan_print_outcome(const struct reporter *out, const Pb__StackApplyReply *r,
 			const char *source);
 /** Prints only the reply's notices and warnings. */

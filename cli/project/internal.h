@@ -106,6 +106,10 @@ int sources_read(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 /** Reads the files, unless that has been done. */
 int source_build_pack(struct source *source, struct sw_error *err) SW_MUST_CHECK;
 
+/* deployed_files.c */
+/** For project_terms.keeps_deployed: takes the content from the sources that must not be sent. */
+int sources_keep_deployed(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+
 /* links.c */
 /** Warns of sent links that lead out of all of the service's mounts. Its mounts must be rewritten. */
 void links_check(const struct sending *s, const Pb__ServiceSpec *service);

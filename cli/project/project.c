@@ -241,6 +241,8 @@ static int send_sources(struct sending *s, struct sw_error *err)
 		assume_unchanged_content(s);
 	else if (rc == 0)
 		rc = sources_read(s, err);
+	if (rc == 0 && s->terms.keeps_deployed && !is_viewer(s))
+		rc = sources_keep_deployed(s, err);
 	if (rc == 0 && !s->terms.is_dry_run)
 		rc = sources_survey_nodes(s, err);
 	for (size_t i = 0; rc == 0 && !s->terms.is_dry_run && i < s->n_sources; i++) {

@@ -14,6 +14,8 @@ struct project_terms {
 	bool is_dry_run;
 	bool prunes_files;   /* removes from the nodes' copies what the project no longer has */
 	char *const *resets; /* the sources that start over, as the user has named them, or NULL */
+	bool keeps_deployed; /* what a deployed service mounts is not sent again, but mounted as it is */
+	bool tries_own_files; /* except for a source that is only read, of which a task gets its own version */
 };
 
 /** Whether a project could have this name. The managers' rules for a stack's name are stricter. */

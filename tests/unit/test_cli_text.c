@@ -177,7 +177,7 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 	cli_append_man_page(&b);
 	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n.TP\n0\nSuccess"));
 	assert_true(sw_ends_with(
-		b.data, ".TP\n3\nThe command timed out\n"
+		b.data, ".TP\n3\nThe command timed out, or a deploy could not check a tag\n"
 			".TP\n4\nNo manager or agent could be reached\n"
 			".TP\n5\nAn update failed and was paused\n"
 			".TP\n6\nAn update failed and was rolled back\n"
@@ -192,7 +192,7 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 	(void)state;
 	cli_append_help(NULL, &b);
 	assert_true(sw_ends_with(
-		b.data, "  3    The command timed out\n"
+		b.data, "  3    The command timed out, or a deploy could not check a tag\n"
 			"  4    No manager or agent could be reached\n"
 			"  5    An update failed and was paused\n"
 			"  6    An update failed and was rolled back\n"
