@@ -199,8 +199,15 @@ static bool was_deployed_from_here(const struct facts *facts, const char *path)
 void risk_terms_add_present_files(Pb__RiskTerms *terms, const struct compose_result *project,
 				  const struct facts *facts)
 {
+	const Pb__Project *record = facts->project != NULL ? facts->project->project : NULL;
 	const Pb__Stack *stack = facts->stack;
+	Pb__Stack removed = PB__STACK__INIT; /* borrows */
 
+	if (stack == NULL && record != NULL && record->last_deploy != NULL) {
+		removed.files = record->last_deploy->files;
+		removed.n_files = record->last_deploy->n_files;
+		stack = &removed;
+	}
 	for (size_t i = 0; stack != NULL && terms->n_files > 0 && i < stack->n_files; i++) {
 		const char *name = stack->files[i];
 

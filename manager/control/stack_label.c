@@ -9,6 +9,7 @@
  */
 #include "manager/control/internal.h"
 
+#include "manager/control/deploy/last_deploy.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 
@@ -73,4 +74,6 @@ void ctl_remove_stack_if_empty(struct store_tx *tx, uint64_t stack_id)
 		       !has_remaining_objects(tx, PB__KIND__KIND_NETWORK, stack_id) &&
 		       !has_remaining_objects(tx, PB__KIND__KIND_SECRET, stack_id) &&
 		       !has_remaining_objects(tx, PB__KIND__KIND_CONFIG, stack_id);
+	if (s->removing)
+		last_deploy_remember(tx, stack_id);
 }

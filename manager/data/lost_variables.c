@@ -224,7 +224,10 @@ static void take_entries(const struct data_review *r, const struct sw_strmap *fr
 			variable_use_parse(from->entries[i].key);
 		const struct service_change change = find_change(r, use.service);
 
-		if (change.new != NULL && gets_new_spec(&change) == of_new_specs)
+		/* After `down`, a deploy of some services must not forget the others. */
+		bool is_awaited = !of_new_specs && review_leaves_out(r, use.service);
+
+		if ((change.new != NULL || is_awaited) && gets_new_spec(&change) == of_new_specs)
 			sw_strmap_set(to, from->entries[i].key, NULL);
 	}
 }

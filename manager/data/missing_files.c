@@ -203,10 +203,28 @@ static bool spares_last_deploy(const struct data_review *r, const Pb__Stack *old
 	return last != NULL && last->spec->n_services > 0;
 }
 
+/* After `down`, the project's record stands in for the stack. `stand_in` borrows from it. */
+static const Pb__Stack *find_last_deploy(const struct data_review *r, uint64_t stack_id,
+					 Pb__Stack *stand_in)
+{
+	const struct store *store = store_tx_get_store(r->tx);
+	const Pb__Stack *stack = store_stack(store, stack_id);
+	const Pb__Project *record =
+		(const Pb__Project *)store_find_by_name(store, PB__KIND__KIND_PROJECT, r->stack);
+
+	if (stack != NULL || record == NULL || record->last_deploy == NULL)
+		return stack;
+	stand_in->files = record->last_deploy->files;
+	stand_in->n_files = record->last_deploy->n_files;
+	stand_in->variables = record->last_deploy->variables;
+	return stand_in;
+}
+
 void review_input(struct data_review *r, uint64_t stack_id, bool has_changed,
 		  char *const *ended_routes)
 {
-	const Pb__Stack *old = store_stack(store_tx_get_store(r->tx), stack_id);
+	Pb__Stack stand_in = PB__STACK__INIT;
+	const Pb__Stack *old = find_last_deploy(r, stack_id, &stand_in);
 	/* Files without names, such as standard input, may well have the content of the earlier ones. */
 	bool can_compare = old != NULL && r->terms != NULL && r->terms->n_files > 0;
 	sw_autostrv char **forgotten = NULL;

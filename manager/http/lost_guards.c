@@ -52,17 +52,23 @@ const Pb__HttpRule *lost_guards_find_heir(const Pb__HttpRule *old, bool secure,
 	return heir;
 }
 
-unsigned lost_guards_of_rule(const Pb__HttpRule *old, Pb__HttpSite *const *sites, size_t n_sites)
+static unsigned find_lost_kinds(const Pb__HttpRule *old, unsigned kinds, Pb__HttpSite *const *sites,
+				size_t n_sites)
 {
 	unsigned lost = 0;
 
-	for (int secure = 0; secure <= 1 && site_rule_has_guard(old); secure++) {
+	for (int secure = 0; secure <= 1 && kinds != 0; secure++) {
 		const Pb__HttpRule *heir = lost_guards_find_heir(old, secure, sites, n_sites);
 
 		if (heir != NULL && heir->action == PB__HTTP_ACTION__ACTION_FORWARD)
-			lost |= guards_lost(guards_of_rule(old), guards_of_rule(heir));
+			lost |= guards_lost(kinds, guards_of_rule(heir));
 	}
 	return lost;
+}
+
+unsigned lost_guards_of_rule(const Pb__HttpRule *old, Pb__HttpSite *const *sites, size_t n_sites)
+{
+	return find_lost_kinds(old, guards_of_rule(old), sites, n_sites);
 }
 
 /* ---- a transaction ---- */
@@ -85,6 +91,19 @@ static bool changes_guarded_service(const struct store_tx *tx)
 	return false;
 }
 
+/* A route may move to another of the changed services. The view only holds their sites. */
+static Pb__HttpView *make_changed_sites(struct site_context *context)
+{
+	Pb__HttpView *changed = msg_new(&pb__http_view__descriptor);
+	struct service_iter all = {0}, in_tx = {.only_changed = true};
+
+	for (const Pb__Service *s; (s = next_service(context->tx, &all)) != NULL;)
+		site_context_add(context, s);
+	for (const Pb__Service *s; (s = next_service(context->tx, &in_tx)) != NULL;)
+		msg_add(&changed->sites, &changed->n_sites, site_new(context, s->spec));
+	return changed;
+}
+
 void lost_guards_find(const struct store_tx *tx,
 		      void (*visit)(void *arg, const struct lost_guard *), void *arg)
 {
@@ -95,16 +114,9 @@ void lost_guards_find(const struct store_tx *tx,
 		return;
 	sw_auto(site_context) struct site_context context = {.tx = tx,
 							     .cluster = cluster_after(tx)};
-	sw_automsg Pb__HttpView *changed =
-		msg_new(&pb__http_view__descriptor); /* holds the sites */
-	struct service_iter all = {0}, in_tx = {.only_changed = true};
+	sw_automsg Pb__HttpView *changed = make_changed_sites(&context);
 	struct store_iter stored = {0};
 
-	for (const Pb__Service *s; (s = next_service(tx, &all)) != NULL;)
-		site_context_add(&context, s);
-	/* A route may move to another of the changed services. */
-	for (const Pb__Service *s; (s = next_service(tx, &in_tx)) != NULL;)
-		msg_add(&changed->sites, &changed->n_sites, site_new(&context, s->spec));
 	for (const struct store_object *o;
 	     (o = store_next(store, PB__KIND__KIND_SERVICE, &stored)) != NULL;) {
 		const Pb__HttpSite *before = store_http_site(store, o->id);
@@ -129,4 +141,92 @@ void lost_guards_find(const struct store_tx *tx,
 				visit(arg, &lost);
 		}
 	}
+}
+
+/* ---- after the removal of a stack ---- */
+
+enum { REMOVED_GUARDS_MAX = 200 };
+
+static bool is_remembered(const Pb__Project *record, const Pb__HttpRule *rule)
+{
+	for (size_t i = 0; i < record->n_removed_guards; i++) {
+		const Pb__GuardedAddress *a = record->removed_guards[i];
+
+		if (sw_streq(a->host, rule->host) && sw_streq(a->path, rule->path))
+			return true;
+	}
+	return false;
+}
+
+void lost_guards_remember(Pb__Project *record, const Pb__HttpSite *site)
+{
+	for (size_t i = 0; site != NULL && i < site->n_rules; i++) {
+		const Pb__HttpRule *rule = site->rules[i];
+
+		if (guards_of_rule(rule) == 0 || is_remembered(record, rule) ||
+		    record->n_removed_guards == REMOVED_GUARDS_MAX)
+			continue;
+		Pb__GuardedAddress *a = msg_new(&pb__guarded_address__descriptor);
+
+		msg_set_str(&a->host, rule->host);
+		msg_set_str(&a->path, rule->path);
+		a->match = rule->match;
+		a->kinds = guards_of_rule(rule);
+		msg_add(&record->removed_guards, &record->n_removed_guards, a);
+	}
+}
+
+/* The rule borrows from the address. */
+static Pb__HttpRule as_rule(const Pb__GuardedAddress *a)
+{
+	Pb__HttpRule rule = PB__HTTP_RULE__INIT;
+
+	rule.host = a->host;
+	rule.path = a->path;
+	rule.match = a->match;
+	return rule;
+}
+
+static bool is_unserved(void *address, const void *changed_sites)
+{
+	const Pb__HttpView *changed = changed_sites;
+	const Pb__HttpRule rule = as_rule(address);
+
+	for (int secure = 0; secure <= 1; secure++) {
+		const Pb__HttpRule *heir =
+			lost_guards_find_heir(&rule, secure, changed->sites, changed->n_sites);
+
+		if (heir != NULL && heir->action == PB__HTTP_ACTION__ACTION_FORWARD)
+			return false;
+	}
+	return true;
+}
+
+void lost_guards_find_returning(struct store_tx *tx, const char *project,
+				void (*visit)(void *arg, const struct lost_guard *), void *arg)
+{
+	const Pb__Project *record = store_tx_find_by_name(tx, PB__KIND__KIND_PROJECT, project);
+
+	if (record == NULL || record->n_removed_guards == 0)
+		return;
+	sw_auto(site_context) struct site_context context = {.tx = tx,
+							     .cluster = cluster_after(tx)};
+	sw_automsg Pb__HttpView *changed = make_changed_sites(&context);
+	bool serves_any = false;
+
+	for (size_t i = 0; i < record->n_removed_guards; i++) {
+		const Pb__GuardedAddress *a = record->removed_guards[i];
+		const Pb__HttpRule rule = as_rule(a);
+		unsigned kinds = find_lost_kinds(&rule, a->kinds, changed->sites, changed->n_sites);
+
+		serves_any |= !is_unserved(record->removed_guards[i], changed);
+		if (kinds != 0)
+			visit(arg, &(struct lost_guard){NULL, &rule, guards_name(kinds),
+							kinds == a->kinds});
+	}
+	if (!serves_any)
+		return;
+	Pb__Project *edited = store_tx_edit(tx, PB__KIND__KIND_PROJECT, record->id);
+
+	msg_filter(edited->removed_guards, &edited->n_removed_guards, is_unserved, changed);
 }

@@ -18,8 +18,8 @@ const Pb__HttpRule *lost_guards_find_heir(const Pb__HttpRule *old, bool secure,
 unsigned lost_guards_of_rule(const Pb__HttpRule *old, Pb__HttpSite *const *sites, size_t n_sites);
 
 struct lost_guard {
-	const Pb__Service *service; /* as the store has it */
-	const Pb__HttpRule *rule;   /* likewise */
+	const Pb__Service *service; /* as the store has it; NULL if it has been removed */
+	const Pb__HttpRule *rule;   /* as it was; only its address is certain to be set */
 	const char *guard;          /* a phrase for what it loses */
 	bool is_open;               /* no guard is left */
 	bool is_side_effect;        /* the service itself does not change */
@@ -27,3 +27,9 @@ struct lost_guard {
 /** Calls `visit` before it returns. A route with a rule for each scheme is visited twice. */
 void lost_guards_find(const struct store_tx *tx,
 		      void (*visit)(void *arg, const struct lost_guard *), void *arg);
+
+/** Adds the guarded addresses of a site that is being removed to its project's record. `site` may be NULL. */
+void lost_guards_remember(Pb__Project *record, const Pb__HttpSite *site);
+/** Like lost_guards_find, for those of the project's addresses that the transaction serves again. It forgets them. */
+void lost_guards_find_returning(struct store_tx *tx, const char *project,
+				void (*visit)(void *arg, const struct lost_guard *), void *arg);

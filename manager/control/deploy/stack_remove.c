@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/deploy/last_deploy.h"
 #include "manager/control/route/route_warnings.h"
 #include "manager/data/review.h"
 #include "manager/store/object_uses.h"
@@ -45,6 +46,7 @@ int ctl_tx_for_stack_remove(struct control *c, struct store_tx *tx, const Protob
 		msg_add(&remove_reply->removed, &remove_reply->n_removed,
 			sw_asprintf("service %s", s->spec->name));
 	}
+	last_deploy_remember(tx, stack->id);
 	if (!((const Pb__Stack *)stack)->removing)
 		((Pb__Stack *)store_tx_edit(tx, PB__KIND__KIND_STACK, stack->id))->removing = true;
 	review_quietly(tx, stack->id);

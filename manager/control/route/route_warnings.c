@@ -27,7 +27,7 @@ static void review_on_lost_guard(void *arg, const struct lost_guard *lost)
 {
 	struct data_review *r = arg;
 	const Pb__HttpRule *rule = lost->rule;
-	bool is_hidden = r->is_scoped && !is_in_stack(r, lost->service);
+	bool is_hidden = r->is_scoped && lost->service != NULL && !is_in_stack(r, lost->service);
 	sw_autofree char *place = sw_asprintf("%s%s", rule->host, rule->path);
 	const char *outcome = lost->is_open ? ", so anybody can reach it" : "";
 	struct risk risk = {PB__RISK_KIND__RISK_LOST_GUARD, "", ""};
@@ -42,7 +42,7 @@ static void review_on_lost_guard(void *arg, const struct lost_guard *lost)
 				    place, lost->service->spec->name, lost->guard, outcome);
 	else
 		risk.owned_text = sw_asprintf("%s loses its %s%s", place, lost->guard, outcome);
-	risk.service = is_hidden ? "" : lost->service->spec->name;
+	risk.service = is_hidden || lost->service == NULL ? "" : lost->service->spec->name;
 	risk.node_id = sw_hash_str(risk.owned_text);
 	risk.owned_advice = sw_strdup("if you did not mean that, put the guard back");
 	review_add_omission(r, risk);
@@ -51,4 +51,5 @@ static void review_on_lost_guard(void *arg, const struct lost_guard *lost)
 void route_risks_add(struct data_review *r)
 {
 	lost_guards_find(r->tx, review_on_lost_guard, r);
+	lost_guards_find_returning(r->tx, r->stack, review_on_lost_guard, r);
 }

@@ -85,6 +85,17 @@ check "with the earlier release" variable_is RELEASE guarded
 check "the new password works" within 20 output_is 200 status_of -u ann:second
 check "and the old one does not" output_is 401 status_of -u ann:first
 
+echo "== down, and then up"
+check "the project is taken down" laptop down "${guarded[@]}"
+check "a forgotten file stops the next up" stops_for "missing-file: .*guard.yaml" laptop up -d
+mv guard.yaml away
+check "without that file in the checkout, the password is still missed" stops_for "lost-guard: shop.test" laptop up -d -f compose.yaml -f prod.yaml
+mv away guard.yaml
+check "and so is a variable" stops_for "lost-variable: DB_PASSWORD" env DB_PASSWORD= "$lab_script" laptop up -d "${guarded[@]}"
+check "a one-off task runs" laptop compose "${guarded[@]}" run --rm -T tool true
+check "and makes nothing forgotten" stops_for "lost-variable: DB_PASSWORD" env DB_PASSWORD= "$lab_script" laptop up -d "${guarded[@]}"
+check "the same files deploy as before" laptop up -d "${guarded[@]}"
+
 echo "== a renamed folder"
 sed -i /x-http/d compose.yaml
 check "a preview is warned, but not told to remove production" \
