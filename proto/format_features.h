@@ -77,6 +77,7 @@ enum format_feature {
 	FEATURE_PLAIN_TWINS = FORMAT_VERSION(0, 6), /* HttpRoute.plain */
 	FEATURE_ROLLED_BACK_SPECS = FORMAT_VERSION(0, 6),
 	FEATURE_MAINTENANCE = FORMAT_VERSION(0, 6),
+	FEATURE_OMITTED_UPDATE_KEYS = FORMAT_VERSION(0, 7), /* UpdateConfig.omits_order */
 };
 
 static inline bool format_has(uint32_t format, enum format_feature feature)
