@@ -91,7 +91,7 @@ SECTION(schedule_history, "history", {"success", TYPE_INT}, {"failure", TYPE_INT
 SECTION(schedule, "schedule",
 	{"cron", TYPE_TEXT, REQUIRED, NOTE("fields: [second] minute hour day month weekday")},
 	{"timezone", TYPE_TEXT, NOTE("a tzdata name, such as Europe/Berlin; defaults to UTC")},
-	{"overlap", TYPE_TEXT, NOTE("allow, forbid or replace")},
+	{"overlap", TYPE_TEXT, NOTE("allow, forbid (default) or replace")},
 	{"history", TYPE_OBJECT, SUBSECTION(schedule_history),
 	 NOTE("the number of past runs whose tasks are kept")},
 	{"suspend", TYPE_BOOL, NOTE("if true, no run starts")},

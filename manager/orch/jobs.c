@@ -206,17 +206,6 @@ static const struct sw_zone *schedule_zone(struct service_view *v, bool *ret_kno
 	return zone;
 }
 
-int64_t job_tick_after(struct service_view *v, int64_t time_ms)
-{
-	struct sw_cron cron;
-	struct sw_error err;
-	bool zone_known;
-
-	if (sw_cron_parse(v->service->spec->schedule->cron, &cron, &err) != 0)
-		return 0;
-	return next_tick_ms(&cron, schedule_zone(v, &zone_known), time_ms);
-}
-
 static void follow_schedule(struct service_view *v)
 {
 	const Pb__Schedule *s = v->service->spec->schedule;

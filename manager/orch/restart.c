@@ -125,6 +125,12 @@ static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead
 	return n > 0 ? n - 1 : 0;
 }
 
+/* A scheduled run that fails may have done its work, and the next run makes up for it if not. */
+static bool has_one_attempt(const struct service_view *v, const Pb__RestartPolicy *p)
+{
+	return p == NULL && v->service->spec->schedule != NULL;
+}
+
 bool restart_is_needed(const struct service_view *v, const struct slot *s,
 		       const Pb__Task *dead_task, int64_t *ret_not_before_ms, uint32_t *ret_attempt)
 {
@@ -149,7 +155,7 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s,
 		*ret_attempt = dead_task->attempt;
 		return true;
 	}
-	if (!condition_allows_restart(p, dead_task, lost) &&
+	if ((has_one_attempt(v, p) || !condition_allows_restart(p, dead_task, lost)) &&
 	    !(lost && has_synchronous_standby(v, dead_task)))
 		return false;
 	if (!lost && p != NULL && p->max_attempts > 0 &&

@@ -22,7 +22,6 @@ struct slot_counts { /* numbers of slots in a run */
 	uint64_t completed, live, abandoned;
 	uint64_t examined; /* existing slots that were checked, whatever their state */
 	bool must_wait;    /* no task may be created yet; a slot that needs one counts as live */
-	bool may_retry;
 };
 
 /* The tasks of one run, grouped by slot. The slots point into `tasks`. */
@@ -106,16 +105,10 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 	}
 	slot_retire_dead_tasks(v, s);
 	live = find_live(v, s);
-	if (live != NULL && !tally->may_retry && live->attempt > 0 &&
-	    (live->desired == PB__TASK_STATE__TASK_READY ||
-	     live->state < PB__TASK_STATE__TASK_ASSIGNED)) {
-		service_view_stop_task(v, live, PB__TASK_STATE__TASK_REMOVE);
-		tally->abandoned++;
-	} else if (live != NULL) {
+	if (live != NULL) {
 		tally->live++;
 		slot_start_task_when_due(v, s, live);
-	} else if (tally->may_retry &&
-		   restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
+	} else if (restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
 		tally->live++;
 		/*
 		 * If the last task was rejected, a new one would fail at once too. The new task is
@@ -256,25 +249,10 @@ static bool is_node_lost(const struct service_view *v, uint64_t node_id)
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN;
 }
 
-/*
- * Without a restart policy of its own, a scheduled run is retried only until the next one is due, so
- * that an outage does not pile up runs which then all do their work.
- */
-static bool may_retry(struct service_view *v, const Pb__JobRun *run)
-{
-	const Pb__Service *s = v->service;
-
-	if (s->spec->schedule == NULL || v->revision->task->restart != NULL)
-		return true;
-	return !s->spec->schedule->suspend && run->revision_id == s->revision_id &&
-	       run->number == s->job->runs && v->now_ms < job_tick_after(v, run->started_ms);
-}
-
 static struct slot_counts begin_counts(struct service_view *v, const Pb__JobRun *run)
 {
 	return (struct slot_counts){.completed = run->deleted_completed_tasks,
-				    .must_wait = job_must_wait_for_turn(v, run),
-				    .may_retry = may_retry(v, run)};
+				    .must_wait = job_must_wait_for_turn(v, run)};
 }
 
 static void reconcile_global(struct service_view *v, const Pb__JobRun *run,

@@ -7,7 +7,7 @@
  * - On all hosts together, at most one program of the migration runs.
  * - Only an operator's stop or its node's trouble interrupts it.
  * - While it has retries, neither it nor the update that waits for it has failed.
- * - A scheduled run is not retried after the next tick, while suspended, or in a new version.
+ * - A scheduled run is not retried.
  * - A stopped job begins no run, and its programs end.
  * - A rollback brings the service back even if the old migration fails.
  */
@@ -83,26 +83,13 @@ static void check_migration(struct manager *m, const struct store_tx *tx, const 
 	}
 }
 
-static void check_retries(struct manager *m, const struct store_tx *tx, const Pb__Service *s)
+static void check_one_attempt(struct manager *m, const Pb__Service *s)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *before;
-	     (before = store_next_service_task(m->store, s->id, &it)) != NULL;) {
-		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, before->id);
-
-		if (t == NULL || t->attempt == 0 || before->desired != PB__TASK_STATE__TASK_READY ||
-		    t->desired != PB__TASK_STATE__TASK_RUNNING)
-			continue;
-		const Pb__JobRun *run = s->job->history[s->job->n_history - 1];
-
-		if (t->job_run != run->number ||
-		    store_tx_now(tx) >= run->scheduled_ms + SIM_JOB_PERIOD_MS)
-			world_fail(m->world, "a run was retried after the next tick", t->id, 0);
-		if (s->spec->schedule->suspend || s->stopped || t->revision_id != s->revision_id)
-			world_fail(m->world, "a run was retried after its job had changed", t->id,
-				   0);
-	}
+	for (const Pb__Task *t; (t = store_next_service_task(m->store, s->id, &it)) != NULL;)
+		if (t->attempt > 0)
+			world_fail(m->world, "a scheduled run was retried", t->id, 0);
 }
 
 static void check_stays_stopped(struct manager *m, const struct store_tx *tx, const Pb__Service *s)
@@ -122,7 +109,7 @@ static void job_rules_on_pass(struct manager *m, const struct store_tx *tx)
 	if (migration == NULL)
 		return;
 	check_migration(m, tx, migration);
-	check_retries(m, tx, cron);
+	check_one_attempt(m, cron);
 	check_stays_stopped(m, tx, migration);
 	check_stays_stopped(m, tx, cron);
 }
