@@ -3,9 +3,45 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/container/compose_container.h"
+#include "proto/format_features.h"
 #include "proto/service_state.h"
 
 #include <stdlib.h>
+
+/* A client of release 0.6 sets a value, and sends the flag back as it came. */
+bool update_omits_order(const Pb__UpdateConfig *c)
+{
+	return c == NULL || (c->omits_order && c->order == PB__UPDATE_ORDER__STOP_FIRST);
+}
+
+bool update_omits_failure_action(const Pb__UpdateConfig *c)
+{
+	return c == NULL ||
+	       (c->omits_failure_action && c->failure_action == PB__FAILURE_ACTION__FAILURE_PAUSE);
+}
+
+bool spec_has_safe_defaults(const Pb__ServiceSpec *spec)
+{
+	const Pb__ContainerSpec *c = spec->task != NULL ? spec->task->container : NULL;
+
+	return spec_follows_compose(spec) || (c != NULL && c->n_post_start > 0);
+}
+
+bool spec_has_default_order(const Pb__ServiceSpec *spec)
+{
+	return update_omits_order(spec->update) && spec_follows_compose(spec);
+}
+
+void spec_fit_omitted_keys(Pb__ServiceSpec *spec, uint32_t format)
+{
+	Pb__UpdateConfig *const configs[] = {spec->update, spec->rollback};
+
+	if (spec_has_safe_defaults(spec) && format_has(format, FEATURE_OMITTED_UPDATE_KEYS))
+		return;
+	for (size_t i = 0; i < SW_COUNT(configs); i++)
+		if (configs[i] != NULL)
+			configs[i]->omits_order = configs[i]->omits_failure_action = false;
+}
 
 bool spec_asks_to_start_first(const Pb__ServiceSpec *spec)
 {

@@ -8,6 +8,18 @@
 /** The lines that give a web service with local data the safe defaults of other services. */
 #define SAFE_UPDATE_LINES "deploy: {update_config: {order: start-first, failure_action: rollback}}"
 
+/** Whether the config, which may be NULL, leaves the order to the defaults. */
+bool update_omits_order(const Pb__UpdateConfig *c);
+bool update_omits_failure_action(const Pb__UpdateConfig *c);
+/** Whether its defaults are those of "A bad release" in docs/lifecycle.md, and not Docker's. */
+bool spec_has_safe_defaults(const Pb__ServiceSpec *spec);
+/** Whether the service has Compose's rules, and leaves the order of its updates to them. */
+bool spec_has_default_order(const Pb__ServiceSpec *spec);
+/**
+ * Takes back `omits_order` and `omits_failure_action` where they make no difference, or where a
+ * manager that may lead in this format would not know them.
+ */
+void spec_fit_omitted_keys(Pb__ServiceSpec *spec, uint32_t format);
 /** Whether the spec asks for new tasks to start before the old ones stop. */
 bool spec_asks_to_start_first(const Pb__ServiceSpec *spec);
 /**

@@ -53,11 +53,5 @@ uint64_t newest_tasks_count_stopped(const struct ordered_map *newest, const Pb__
 /** Counts the replicas of `s` that are done. During an update, only the new version's are. */
 uint64_t newest_tasks_count_completed(const struct ordered_map *newest, const Pb__Service *s);
 
-/** Whether the service gets the defaults of "A bad release" in docs/lifecycle.md. */
-static inline bool spec_updates_safely(const Pb__ServiceSpec *spec)
-{
-	return spec->update == NULL && spec_follows_compose(spec);
-}
-
 /** Returns the stack's service with this full name, or NULL. To find many, use stack_index.h. */
 Pb__ServiceSpec *stack_spec_find_service(const Pb__StackSpec *spec, const char *name);

@@ -21,6 +21,7 @@
 #include "proto/deploy/fit.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
 #include "proto/service_state.h"
 
 #include <inttypes.h>
@@ -243,12 +244,15 @@ static int pin_service_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_e
 				     err);
 }
 
-static int check_routes(struct cli *cli, const Pb__ServiceSpec *spec, struct sw_error *err)
+static int fit_to_cluster(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
 {
-	if (spec->n_http == 0)
-		return 0;
-	return cli_fetch_cluster_format(cli, err)
-		       ?: fit_check_routes(spec, cli->cluster_format, err);
+	bool has_update_config = spec->update != NULL || spec->rollback != NULL;
+	bool needs_format = spec->n_http > 0 || (has_update_config && spec_has_safe_defaults(spec));
+
+	if (needs_format && cli_fetch_cluster_format(cli, err) != 0)
+		return err->code;
+	spec_fit_omitted_keys(spec, cli->cluster_format);
+	return fit_check_routes(spec, cli->cluster_format, err);
 }
 
 int cmd_service_create(struct cli *cli, struct sw_error *err)
@@ -275,7 +279,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	sw_auto(review) struct review review = service_review_begin(cli);
 
 	if (rc == 0)
-		rc = check_routes(cli, spec, err)
+		rc = fit_to_cluster(cli, spec, err)
 			     ?: review_call_for_service(&review, METHOD_ServiceCreate,
 							&request.base, &request.risk_terms, &r,
 							err);
@@ -402,7 +406,7 @@ static int apply_update_options(struct cli *cli, Pb__ServiceSpec *s, struct sw_e
 		rc = service_flags_set_image(s, image, err);
 	if (cli_flag_is_on(cli, "force"))
 		s->task->force_update++;
-	return rc ?: service_flags_apply(cli, s, err) ?: check_routes(cli, s, err);
+	return rc ?: service_flags_apply(cli, s, err) ?: fit_to_cluster(cli, s, err);
 }
 
 /* Refuses options that a rollback would ignore. */

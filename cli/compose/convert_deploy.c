@@ -110,8 +110,10 @@ static Pb__Schedule *convert_schedule(struct converter *c, const struct yaml_nod
 	out = NEW_MESSAGE(Pb__Schedule, PB__SCHEDULE__INIT);
 	msg_set_str(&out->cron, cron ? cron : "");
 	msg_set_str(&out->timezone, zone ? zone : "");
-	out->overlap =
-		(Pb__Overlap)convert_enum(c, schedule, "overlap", overlap_policies, &key_path);
+	out->overlap = PB__OVERLAP__OVERLAP_FORBID;
+	if (yaml_get_text(schedule, "overlap") != NULL)
+		out->overlap = (Pb__Overlap)convert_enum(c, schedule, "overlap", overlap_policies,
+							 &key_path);
 	out->suspend = convert_bool(schedule, "suspend");
 	out->start_deadline_ms = convert_duration_ms(schedule, "start_deadline");
 	convert_history(c, out, schedule, &key_path);
@@ -152,6 +154,8 @@ static Pb__UpdateConfig *convert_update_config(struct converter *c, const struct
 	out->failure_action = (Pb__FailureAction)convert_enum(c, config, "failure_action",
 							      failure_actions, &key_path);
 	out->order = (Pb__UpdateOrder)convert_enum(c, config, "order", update_orders, &key_path);
+	out->omits_order = yaml_get_text(config, "order") == NULL;
+	out->omits_failure_action = yaml_get_text(config, "failure_action") == NULL;
 	if (yaml_get_text(config, "monitor")) {
 		out->_monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 		out->monitor_ms = convert_duration_ms(config, "monitor");

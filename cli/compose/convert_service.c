@@ -13,7 +13,9 @@
 #include "proto/container/restart_label.h"
 #include "proto/data/anonymous_volumes.h"
 #include "proto/expand.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
 
 static void convert_image(struct converter *c, Pb__ServiceSpec *out,
 			  const struct yaml_node *service, const struct compose_path *path)
@@ -397,6 +399,7 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 	convert_backup_command(c, out, service, &path);
 	if (c->loader->options->compose_rules)
 		apply_compose_rules(c->loader, out);
+	spec_fit_omitted_keys(out, newest_supported_format);
 	if (yaml_get(service, "attach") != NULL && !convert_bool(service, "attach"))
 		c->loader->unattached_keys = sw_strv_add(c->loader->unattached_keys, service_key);
 	msg_add(&c->spec->services, &c->spec->n_services, out);

@@ -16,6 +16,7 @@
 #include "proto/container.h"
 #include "proto/enum_names.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
 
 /* ---- the spec ---- */
 
@@ -94,11 +95,24 @@ static void write_service_mode(json_t *j, const void *message,
 				 json_integer((json_int_t)s->replicas));
 }
 
+/* Docker's names for the zeros would be wrong here, and a client would send them back as its choice. */
+static void hide_omitted_keys(json_t *j, const Pb__UpdateConfig *c)
+{
+	if (update_omits_order(c))
+		json_object_del(j, "Order");
+	if (update_omits_failure_action(c))
+		json_object_del(j, "FailureAction");
+}
+
 static void write_spec(json_t *j, const void *message,
 		       const struct docker_json_context *json_context)
 {
-	write_service_mode(j, message, json_context);
-	written_restore_values(j, ((const Pb__ServiceSpec *)message)->written);
+	const Pb__ServiceSpec *spec = message;
+
+	write_service_mode(j, spec, json_context);
+	hide_omitted_keys(json_object_get(j, "UpdateConfig"), spec->update);
+	hide_omitted_keys(json_object_get(j, "RollbackConfig"), spec->rollback);
+	written_restore_values(j, spec->written);
 }
 
 static int read_mode_and_check_image(const json_t *j, void *message, struct sw_error *err)
@@ -182,6 +196,15 @@ static void restore_default_parallelism(const json_t *j, const char *path, Pb__U
 		merged->parallelism = 1;
 }
 
+static void note_omitted_keys(const json_t *j, Pb__UpdateConfig *merged)
+{
+	if (merged == NULL)
+		return;
+	merged->omits_order = sw_is_empty(json_string_value(json_object_get(j, "Order")));
+	merged->omits_failure_action =
+		sw_is_empty(json_string_value(json_object_get(j, "FailureAction")));
+}
+
 static void keep_written_values(const json_t *request, Pb__ServiceSpec *spec)
 {
 	static const char *const paths[] = {
@@ -227,6 +250,11 @@ int docker_parse_service(const json_t *body, const Pb__ServiceSpec *stored,
 		restore_default_parallelism(j, "UpdateConfig", (*ret)->update);
 		restore_default_parallelism(j, "RollbackConfig", (*ret)->rollback);
 	}
+	/* Any other service has Docker's defaults, and shows them as Docker does. */
+	if (stored != NULL && spec_has_safe_defaults(stored)) {
+		note_omitted_keys(json_object_get(j, "UpdateConfig"), (*ret)->update);
+		note_omitted_keys(json_object_get(j, "RollbackConfig"), (*ret)->rollback);
+	}
 	if (read_secret_env(j, stored, *ret, err) != 0)
 		return err->code;
 	keep_written_values(j, *ret);
@@ -235,8 +263,7 @@ int docker_parse_service(const json_t *body, const Pb__ServiceSpec *stored,
 
 /*
  * Clients send the result back in their next update, so only defaults are inserted that change
- * nothing then. Any in TaskTemplate would replace the tasks. A service with a post_start hook has
- * other defaults (manager/orch/update.c).
+ * nothing then. Any in TaskTemplate would replace the tasks.
  */
 void docker_service_insert_defaults(json_t *service, const Pb__ServiceSpec *spec)
 {
@@ -246,7 +273,9 @@ void docker_service_insert_defaults(json_t *service, const Pb__ServiceSpec *spec
 	sw_autojson json_t *config =
 		map_to_json(&update_config_map, &defaults, &(struct docker_json_context){0});
 
-	if (spec->update == NULL && spec->task->container->n_post_start == 0)
+	if (spec_has_safe_defaults(spec))
+		hide_omitted_keys(config, NULL);
+	if (spec->update == NULL)
 		set_json_at_path(service, "Spec.UpdateConfig", json_incref(config));
 	if (spec->rollback == NULL)
 		set_json_at_path(service, "Spec.RollbackConfig", json_incref(config));

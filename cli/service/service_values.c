@@ -215,6 +215,7 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 	if (*c == NULL) {
 		ENSURE_MSG(*c, Pb__UpdateConfig, update_config);
 		(*c)->parallelism = 1;
+		(*c)->omits_order = (*c)->omits_failure_action = true;
 	}
 	return *c;
 }
@@ -255,18 +256,22 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 		static const char *const enum_names[] = {"stop-first", "start-first", NULL};       \
 		int i, rc = parse_enum(enum_names, value, &i, err);                                \
                                                                                                    \
-		if (rc == 0)                                                                       \
-			ensure_update_config(&s->config)->order = (Pb__UpdateOrder)i;              \
-		return rc;                                                                         \
+		if (rc != 0)                                                                       \
+			return rc;                                                                 \
+		ensure_update_config(&s->config)->order = (Pb__UpdateOrder)i;                      \
+		s->config->omits_order = false;                                                    \
+		return 0;                                                                          \
 	}                                                                                          \
 	SETTER(config##_failure_action)                                                            \
 	{                                                                                          \
 		static const char *const enum_names[] = {"pause", "continue", extra_action, NULL}; \
 		int i, rc = parse_enum(enum_names, value, &i, err);                                \
                                                                                                    \
-		if (rc == 0)                                                                       \
-			ensure_update_config(&s->config)->failure_action = (Pb__FailureAction)i;   \
-		return rc;                                                                         \
+		if (rc != 0)                                                                       \
+			return rc;                                                                 \
+		ensure_update_config(&s->config)->failure_action = (Pb__FailureAction)i;           \
+		s->config->omits_failure_action = false;                                           \
+		return 0;                                                                          \
 	}
 
 UPDATE_SETTERS(update, "rollback")
@@ -334,7 +339,10 @@ SETTER(health_start_interval)
 
 static Pb__Schedule *ensure_schedule(Pb__ServiceSpec *s)
 {
-	ENSURE_MSG(s->schedule, Pb__Schedule, schedule);
+	if (s->schedule == NULL) {
+		ENSURE_MSG(s->schedule, Pb__Schedule, schedule);
+		s->schedule->overlap = PB__OVERLAP__OVERLAP_FORBID;
+	}
 	return s->schedule;
 }
 

@@ -139,7 +139,7 @@ static bool is_sent(const Pb__ServiceSpec *spec, const struct tie *tie)
 /* Returns the mount that alone keeps a web service from the safe defaults, or NULL. */
 static const Pb__Mount *find_obstacle(const Pb__Service *s)
 {
-	if (s == NULL || !spec_updates_safely(s->spec) || !spec_looks_like_web(s->spec) ||
+	if (s == NULL || !spec_has_default_order(s->spec) || !spec_looks_like_web(s->spec) ||
 	    spec_tasks_compete(s->spec))
 		return NULL;
 	return spec_writable_mount(s->spec);

@@ -342,7 +342,7 @@ static bool replaces_serving_task(const struct store *store, const Pb__Service *
 {
 	struct store_iter it = {0};
 
-	if (!spec_updates_safely(s->spec) || !service_is_updating(s) ||
+	if (!spec_has_default_order(s->spec) || !service_is_updating(s) ||
 	    t->state >= PB__TASK_STATE__TASK_RUNNING || t->desired != PB__TASK_STATE__TASK_RUNNING)
 		return false;
 	for (const Pb__Task *old; (old = store_next_service_task(store, s->id, &it)) != NULL;)

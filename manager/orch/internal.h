@@ -224,8 +224,6 @@ void holds_end(struct service_view *v);
 void job_reconcile(struct service_view *v);
 /** Returns an editable record of one run of the job. The run must be in the job's history. */
 Pb__JobRun *job_edit_run(struct service_view *v, uint64_t run_number);
-/** When a scheduled job is first due after `time_ms`, even if suspended; 0 if it never is. */
-int64_t job_tick_after(struct service_view *v, int64_t time_ms);
 
 /* turns.c */
 /** Whether the run must create no task yet. A migration's `blocked` then says why. */
@@ -294,8 +292,8 @@ void task_note_successor(struct service_view *v, const Pb__Task *t, Pb__Successo
 bool slot_uses_start_first(const struct service_view *v, const struct slot *s);
 /** Whether a new task gets no connections until it listens. `s` is NULL for a new slot. */
 bool replacement_awaits_ports(struct service_view *v, const struct slot *s);
-/** Unless the spec says how to update, a failed hook must not cost the running version. */
-bool replacement_guards_against_hooks(const Pb__Service *s);
+/** Where the spec does not say how to update, a failed hook must not cost the running version. */
+bool replacement_has_hooks(const Pb__Service *s);
 
 /* restart.c */
 /**

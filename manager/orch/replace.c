@@ -17,12 +17,11 @@
 #include "proto/replacement.h"
 #include "proto/revision.h"
 
-bool replacement_guards_against_hooks(const Pb__Service *s)
+bool replacement_has_hooks(const Pb__Service *s)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
-	return s->spec->update == NULL && t != NULL && t->container != NULL &&
-	       t->container->n_post_start > 0;
+	return t != NULL && t->container != NULL && t->container->n_post_start > 0;
 }
 
 /* Whether two tasks of one slot would compete for nothing that the managers know of. */
@@ -45,20 +44,21 @@ bool orch_starts_first_for_visitors(const struct store *store, const Pb__Service
 	/* Any other service may be a queue's only worker, which must not run twice. */
 	bool has_visitors = s->spec->n_ports > 0 || store_http_site(store, s->id) != NULL;
 
-	return spec_updates_safely(s->spec) && has_visitors && can_overlap(store, s);
+	return spec_has_default_order(s->spec) && has_visitors && can_overlap(store, s);
 }
 
 static bool service_starts_first(const struct service_view *v)
 {
 	const Pb__ServiceSpec *spec = v->service->spec;
 	const struct store *store = v->orch->store;
+	const Pb__UpdateConfig *config = effective_update_config(v->service);
 
-	if (effective_update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST)
-		return true;
-	/* In Docker's stacks, a rollback without settings of its own stops first. */
-	if (spec_asks_to_start_first(spec) && spec->rollback == NULL)
-		return spec_follows_compose(spec);
-	if (replacement_guards_against_hooks(v->service))
+	if (!update_omits_order(config))
+		return config->order == PB__UPDATE_ORDER__START_FIRST;
+	/* A rollback follows the order of updates, but in Docker's stacks it stops first. */
+	if (!update_omits_order(spec->update))
+		return spec_asks_to_start_first(spec) && spec_follows_compose(spec);
+	if (replacement_has_hooks(v->service))
 		return can_overlap(store, v->service);
 	return orch_starts_first_for_visitors(store, v->service);
 }

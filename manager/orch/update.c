@@ -62,6 +62,7 @@ const Pb__UpdateConfig *effective_update_config(const Pb__Service *s)
 	static const Pb__UpdateConfig one_at_a_time = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__update_config__descriptor),
 		.parallelism = 1,
+		.omits_order = true,
 	};
 	const Pb__UpdateConfig *c = is_rolling_back(s) ? s->spec->rollback : s->spec->update;
 
@@ -363,8 +364,11 @@ static bool outlives_mistake(const struct service_view *v, const Pb__Task *old, 
 {
 	const Pb__Revision *r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, old->revision_id);
 	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, old->node_id);
+	const Pb__ServiceSpec *spec = v->service->spec;
+	bool keeps_a_default =
+		update_omits_order(spec->update) || update_omits_failure_action(spec->update);
 
-	return (spec_updates_safely(v->service->spec) || spec_shares_its_data(v->service->spec)) &&
+	return ((keeps_a_default && spec_follows_compose(spec)) || spec_shares_its_data(spec)) &&
 	       r != NULL && n != NULL && v->revision != NULL &&
 	       v->orch->placement.task_may_stay(r->task, n) && (start_first || !fits_some_node(v));
 }
@@ -582,9 +586,11 @@ static bool rolls_back_by_default(const struct service_view *v)
 {
 	bool has_served = false;
 
-	if (replacement_guards_against_hooks(v->service))
+	if (!update_omits_failure_action(v->service->spec->update))
+		return false;
+	if (replacement_has_hooks(v->service))
 		return true;
-	if (!spec_updates_safely(v->service->spec))
+	if (!spec_follows_compose(v->service->spec))
 		return false;
 	for (size_t i = 0; i < v->n_tasks; i++) {
 		if (task_has_local_data(v->orch->store, v->service, v->tasks[i]))

@@ -479,7 +479,8 @@ static const struct outside_rule rules[] = {
 	{&pb__platform__descriptor, "os arch variant"},
 	{&pb__image_platforms__descriptor, "digest platforms"},
 	{&pb__update_config__descriptor,
-	 "parallelism delay_ms failure_action monitor_ms max_failure_ratio order progress_timeout_ms"},
+	 "parallelism delay_ms failure_action monitor_ms max_failure_ratio order progress_timeout_ms "
+	 "omits_order omits_failure_action"},
 	{&pb__schedule__descriptor,
 	 "cron timezone overlap suspend start_deadline_ms keep_successful keep_failed"},
 	{&pb__http_auth__descriptor, "headers request_headers service_id", .examined = "url service"},

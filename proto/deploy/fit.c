@@ -9,6 +9,7 @@
 #include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/network/ports.h"
+#include "proto/replacement.h"
 #include "proto/service_state.h"
 
 /* A manager of an earlier release would serve the route without these. */
@@ -123,6 +124,7 @@ static int fit_service(Pb__ServiceSpec *s, struct fit_target target, char ***war
 {
 	const char *recursion = optional_settings_drop_recursion(s->task->container, target.format);
 
+	spec_fit_omitted_keys(s, target.format);
 	if (recursion != NULL)
 		warn_about_service(warnings, s, recursion);
 	if (check_secret_env(s, target.format, err) != 0 ||

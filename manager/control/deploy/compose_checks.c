@@ -182,7 +182,7 @@ static bool overlaps_for_its_port(const Pb__ServiceSpec *spec)
 
 	if (spec->n_ports == 0 || spec->replicas != 1 || is_web)
 		return false;
-	return spec_updates_safely(spec) && !spec_tasks_compete(spec) &&
+	return spec_has_default_order(spec) && !spec_tasks_compete(spec) &&
 	       spec_writable_mount(spec) == NULL;
 }
 
@@ -199,7 +199,7 @@ static void note_overlap(const struct store *store, const Pb__ServiceSpec *spec,
 		sw_asprintf(
 			"%s publishes a port, so an update may start its new task before the old "
 			"one stops. If it must never run twice, add: deploy: {update_config: "
-			"{order: stop-first, failure_action: rollback}}",
+			"{order: stop-first}}",
 			spec->name));
 }
 

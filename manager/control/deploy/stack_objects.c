@@ -147,8 +147,11 @@ static void continue_service(struct deployment *d, const Pb__Service *old, Pb__S
 	ctl_keep_anonymous_volumes(old->spec, spec);
 	redeploy_set_force_update(d, old, spec);
 	/* That two versions can share the files is as true of the way back. */
-	if (d->is_rollback && spec->update == NULL && spec_shares_its_data(old->spec))
+	if (d->is_rollback && update_omits_order(spec->update) &&
+	    update_omits_failure_action(spec->update) && spec_shares_its_data(old->spec)) {
+		msg_cleanup(&spec->update);
 		spec->update = msg_clone_of(Pb__UpdateConfig, old->spec->update);
+	}
 	if (!d->request->renew_anonymous_volumes)
 		return;
 	/* The call may be a repeat of one whose reply was lost. */
