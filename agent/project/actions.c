@@ -1,5 +1,6 @@
 #include "agent/project/actions.h"
 
+#include "agent/project/compare.h"
 #include "agent/project/marks.h"
 #include "agent/project/merge.h"
 #include "agent/project/places.h"
@@ -133,6 +134,20 @@ static void describe_leftovers(const struct workdir *w, const char *place,
 	ret->is_written = ret->n_leftover_files > 0 && workdir_is_written(w, place, NULL);
 }
 
+static void describe_dropped(const struct workdir *w, const char *place,
+			     const Pb__ProjectListing *removals, const Pb__ProjectListing *earlier,
+			     Pb__ProjectSourceReply *ret)
+{
+	for (size_t i = 0; earlier != NULL && i < removals->n_entries; i++) {
+		const char *path = removals->entries[i]->path;
+		const char *name = entry_path_below(path, place);
+
+		if (listing_find(earlier, name) != NULL && is_file_on_disk(w, path) &&
+		    ret->n_dropped_files++ < NAMED_LEFTOVERS_MAX)
+			msg_add_str(&ret->dropped, &ret->n_dropped, name);
+	}
+}
+
 static int prune(struct workdir *w, const char *place, Pb__ProjectListing *removals,
 		 Pb__ProjectSourceReply *ret, struct sw_error *err)
 {
@@ -178,8 +193,8 @@ static int own(const struct workdir *w, const char *place, const Pb__ProjectEntr
 	return 0;
 }
 
-int actions_run(struct workdir *w, const Pb__ProjectSourceRequest *r, ProtobufCBinaryData *paths,
-		Pb__ProjectSourceReply *ret, struct sw_error *err)
+int actions_run(struct workdir *w, struct blobs *blobs, const Pb__ProjectSourceRequest *r,
+		ProtobufCBinaryData *paths, Pb__ProjectSourceReply *ret, struct sw_error *err)
 {
 	const char *place = project_mount_place(&(Pb__Mount){.source = r->source});
 	sw_autofree char *path = entry_path_join(w->path, place);
@@ -190,6 +205,8 @@ int actions_run(struct workdir *w, const Pb__ProjectSourceRequest *r, ProtobufCB
 		qsort(paths->data, paths->len / ENTRY_PATH_HASH_SIZE, ENTRY_PATH_HASH_SIZE,
 		      compare_hashes);
 	ret->has_files = path_has_files(path);
+	if (r->comparison != NULL && !sw_path_is_absent(path))
+		ret->conflict = compare_find_conflict(w, blobs, place, r->comparison);
 	if (only_looks && is_seeded_without_leftovers(w, place, paths)) {
 		ret->is_seeded = true;
 		return 0;
@@ -202,6 +219,11 @@ int actions_run(struct workdir *w, const Pb__ProjectSourceRequest *r, ProtobufCB
 	ret->is_seeded = listing_find(w->placed, place) != NULL;
 	removals = list_leftovers(w, place, paths);
 	describe_leftovers(w, place, removals, ret);
+	if (r->comparison != NULL && ret->is_written) {
+		sw_automsg Pb__ProjectListing *earlier = compare_list_earlier(blobs, r->comparison);
+
+		describe_dropped(w, place, removals, earlier, ret);
+	}
 	if (ret->has_files && r->reset_id != 0) {
 		sw_autofree char *kept = reset_choose_kept_place(w, place, r->reset_id);
 

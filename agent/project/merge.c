@@ -138,10 +138,9 @@ static void find_conflict(struct merge *m)
 	}
 }
 
-int merge_plan(struct merge *m, struct sw_error *err)
+int merge_foresee(struct merge *m, struct sw_error *err)
 {
 	struct workdir *w = m->workdir;
-	uint64_t n_bytes = 0;
 	int rc = workdir_load(w, err);
 
 	if (rc == 0 && recall_place(w, m->place, m->tree->listing, m->tree_id))
@@ -151,6 +150,17 @@ int merge_plan(struct merge *m, struct sw_error *err)
 	list_changes(m);
 	withhold_removals(m);
 	find_conflict(m);
+	return 0;
+}
+
+int merge_plan(struct merge *m, struct sw_error *err)
+{
+	struct workdir *w = m->workdir;
+	uint64_t n_bytes = 0;
+	int rc = merge_foresee(m, err);
+
+	if (rc != 0)
+		return rc;
 	if (m->changes->n_entries == 0)
 		marks_set_tree(w, m->place, m->tree_id);
 	for (size_t i = 0; m->conflict == NULL && i < m->changes->n_entries; i++)

@@ -24,6 +24,8 @@ struct merge {
 	bool is_data; /* containers have written to the place */
 };
 
+/** Only finds the changes and any conflict, for a tree that may never be merged. */
+int merge_foresee(struct merge *m, struct sw_error *err) SW_MUST_CHECK;
 /** Changes no file. Fails if the disk has no room for the changes. */
 int merge_plan(struct merge *m, struct sw_error *err) SW_MUST_CHECK;
 /** Makes the planned changes, unless there is a conflict by now. */

@@ -261,7 +261,7 @@ int places_act(struct places *p, const Pb__ProjectSourceRequest *r, const char *
 	}
 	HOLD_LOCK(&p->mutex);
 
-	rc = open_workdir(p, &m, &w, err) ?: actions_run(&w, r, &paths, ret, err);
+	rc = open_workdir(p, &m, &w, err) ?: actions_run(&w, p->blobs, r, &paths, ret, err);
 	if (paths.data != r->paths.data)
 		free(paths.data);
 	return rc;

@@ -88,6 +88,20 @@ static bool has_one_offs(const struct deploy *d)
 	return false;
 }
 
+static const Pb__RiskReport *find_risks_of_files(const struct deploy *d)
+{
+	return d->files != NULL ? project_get_risks(d->files) : NULL;
+}
+
+/* Only the nodes know these, so the leader's plan lacks them. */
+static void add_risks_of_files(const struct deploy *d, Pb__RiskReport *report)
+{
+	const Pb__RiskReport *own = find_risks_of_files(d);
+
+	for (size_t i = 0; own != NULL && report != NULL && i < own->n_risks; i++)
+		msg_add(&report->risks, &report->n_risks, msg_clone(&own->risks[i]->base));
+}
+
 /* Some changes come before the call, so neither the managers nor the user may refuse it then. */
 static int make_prior_changes(const struct deploy *d, struct review *review, struct sw_error *err)
 {
@@ -97,6 +111,9 @@ static int make_prior_changes(const struct deploy *d, struct review *review, str
 	bool needs_consent =
 		(clears_away && has_one_offs(d)) || (changes_files && !intent->is_dry_run);
 
+	if (!intent->is_dry_run && find_risks_of_files(d) != NULL &&
+	    review_decide(review, find_risks_of_files(d), err) != 0)
+		return err->code;
 	if (needs_consent && review_settle(review, err) != 0)
 		return add_position(d, err);
 	if (clears_away && d->clear_away(d->clearing_arg, err) != 0)
@@ -162,6 +179,8 @@ int deploy_apply(struct deploy *d, struct sw_error *err)
 		return add_position(d, err);
 	}
 	add_merge_remarks(d->reply, request.merged);
+	if (d->intent->is_dry_run)
+		add_risks_of_files(d, d->reply->risk_report);
 	if (d->files != NULL)
 		project_warn_of_former(d->files, review.terms, d->reply->risk_report);
 	return 0;

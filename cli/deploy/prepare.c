@@ -50,7 +50,7 @@ static int send_files(struct deploy *d, struct sw_error *err)
 	if (project_send(d->client, d->out, &d->facts, &terms, d->project, &d->files, err) != 0)
 		return err->code;
 	project_print_new_remarks(d->files);
-	return 0;
+	return project_compare_copies(d->files, err);
 }
 
 /* These would otherwise refuse the deploy after builds that may take minutes. */

@@ -31,6 +31,7 @@ struct visit {
 	uint64_t *visited;
 	size_t n_visited, cap_visited;
 	bool has_counted_removals;
+	const struct source *compared; /* set if the request has a comparison */
 };
 
 static int ask_node(const struct visit *v, uint64_t node_id, Pb__ProjectSourceReply **ret,
@@ -63,7 +64,13 @@ static char *name_node(const struct sending *s, uint64_t node_id)
 	return sw_strdup(sw_id_format(node_id).text);
 }
 
-static int visit_node(struct visit *v, uint64_t node_id, bool has_data, struct sw_error *err)
+/** What a node's copy means to the deploy. */
+struct role {
+	bool has_data;   /* it is in use, and containers have written to it */
+	bool is_mounted; /* the tasks are likely to get this copy, and not another node's */
+};
+
+static int visit_node(struct visit *v, uint64_t node_id, struct role role, struct sw_error *err)
 {
 	sw_automsg Pb__ProjectSourceReply *reply = NULL;
 	sw_autofree char *node = NULL;
@@ -76,11 +83,16 @@ static int visit_node(struct visit *v, uint64_t node_id, bool has_data, struct s
 	v->visited[v->n_visited++] = node_id;
 	rc = ask_node(v, node_id, &reply, err);
 	node = name_node(v->sending, node_id);
+	if (rc == 0 && v->compared != NULL && role.is_mounted && reply->conflict != NULL &&
+	    comparison_judge_conflict(v->sending, v->compared, node, reply->conflict, err) != 0)
+		return err->code;
+	if (rc == 0 && !role.is_mounted)
+		reply->n_dropped_files = 0;
 	if (rc == 0)
 		v->report(v, node, reply);
-	else if (has_data && v->must_succeed)
+	else if (role.has_data && v->must_succeed)
 		return sw_wrap(err, "can't change %s: node %s", v->name, node);
-	else if (has_data && v->has_new_content)
+	else if (role.has_data && v->has_new_content)
 		reporter_warn(v->sending->out, "node %s can't say which files of %s %s: %s", node,
 			      v->name, rc == SW_EUNSUPP ? "it is going to remove" : "stay",
 			      err->msg);
@@ -100,27 +112,47 @@ static bool is_global_user(const Pb__Service *service, const char *place)
 	return false;
 }
 
+static bool copy_overlaps(const Pb__VolumeCopy *copy, const char *place)
+{
+	return member_contains(copy->name, place) || member_contains(place, copy->name);
+}
+
+static bool has_used_copy(const struct sending *s, const char *place)
+{
+	for (size_t i = 0; i < s->facts->copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->facts->copies.items[i];
+
+		if (copy->n_users > 0 && copy_overlaps(copy, place))
+			return true;
+	}
+	return false;
+}
+
 static int visit_nodes(struct visit *v, struct sw_error *err)
 {
 	struct sending *s = v->sending;
 	const char *place = v->request.source;
+	bool is_idle = !has_used_copy(s, place); /* as after `down` */
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < s->facts->copies.n_items; i++) {
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)s->facts->copies.items[i];
 		bool is_in_use = copy->n_users > 0 || copy->group_id != 0;
+		const struct role role = {.has_data = is_in_use && !copy->unchanged,
+					  .is_mounted = is_in_use || is_idle};
 
-		if (member_contains(copy->name, place) || member_contains(place, copy->name))
-			rc = visit_node(v, copy->node_id, is_in_use && !copy->unchanged, err);
+		if (copy_overlaps(copy, place))
+			rc = visit_node(v, copy->node_id, role, err);
 	}
 	/* The copies of a global service are not on record. */
 	for (size_t i = 0; rc == 0 && i < s->facts->tasks.n_items; i++) {
 		const Pb__Task *t = (const Pb__Task *)s->facts->tasks.items[i];
 		const Pb__Service *service = cli_find_by_id(&s->facts->services, t->service_id);
+		const struct role role = {.has_data = t->state == PB__TASK_STATE__TASK_RUNNING,
+					  .is_mounted = true};
 
 		if (t->node_id != 0 && service != NULL && is_global_user(service, place))
-			rc = visit_node(v, t->node_id, t->state == PB__TASK_STATE__TASK_RUNNING,
-					err);
+			rc = visit_node(v, t->node_id, role, err);
 	}
 	free(v->visited);
 	return rc;
@@ -136,28 +168,35 @@ static struct visit visit_new(struct sending *s, const char *place, const char *
 
 /* ---- files that the project no longer has ---- */
 
-/* Returns a phrase such as "12 files (a, b and 10 more)". A node may send anything as a name. */
-static char *list_leftovers(const Pb__ProjectSourceReply *reply)
+void copies_make_printable(char *name)
+{
+	for (char *p = name; *p != 0; p++)
+		if ((unsigned char)*p < ' ' || *p == 0x7f)
+			*p = '?';
+}
+
+/* Returns a phrase such as "12 files (a, b and 10 more)". */
+static char *list_files(uint32_t n_files, char *const *names, size_t n_names)
 {
 	struct sw_buf b = SW_BUF_INIT(NAMES_MAX_BYTES);
 
-	sw_buf_addf(&b, "%u file%s (", reply->n_leftover_files,
-		    reply->n_leftover_files == 1 ? "" : "s");
-	for (size_t i = 0; i < reply->n_leftovers; i++) {
-		sw_buf_add_str(&b, i > 0 ? ", " : "");
-		for (const char *p = reply->leftovers[i]; *p != 0; p++)
-			sw_buf_add_char(&b, (unsigned char)*p < ' ' || *p == 0x7f ? '?' : *p);
-	}
-	if (reply->n_leftover_files > reply->n_leftovers)
-		sw_buf_addf(&b, " and %zu more", reply->n_leftover_files - reply->n_leftovers);
+	sw_buf_addf(&b, "%u file%s (", n_files, n_files == 1 ? "" : "s");
+	for (size_t i = 0; i < n_names; i++)
+		sw_buf_addf(&b, "%s%s", i > 0 ? ", " : "", names[i]);
+	if (n_files > n_names)
+		sw_buf_addf(&b, " and %zu more", n_files - n_names);
 	sw_buf_add_str(&b, ")");
-	return sw_buf_take(&b);
+	char *phrase = sw_buf_take(&b);
+
+	copies_make_printable(phrase);
+	return phrase;
 }
 
 static void report_leftovers(struct visit *v, const char *node, const Pb__ProjectSourceReply *reply)
 {
 	const struct sending *s = v->sending;
-	sw_autofree char *files = list_leftovers(reply);
+	sw_autofree char *files =
+		list_files(reply->n_leftover_files, reply->leftovers, reply->n_leftovers);
 
 	if (reply->n_leftover_files == 0)
 		return;
@@ -183,19 +222,81 @@ static void report_leftovers(struct visit *v, const char *node, const Pb__Projec
 			reply->n_changed_leftovers, v->name, node);
 }
 
-static int visit_for_leftovers(struct sending *s, const struct source *source, struct sw_error *err)
+static int visit_with_paths(struct visit *v, const struct source *source, struct sw_error *err)
 {
-	struct visit v = visit_new(s, source->place, source->shown_name);
 	ProtobufCBinaryData paths = listing_hash_paths(source->pack.scan.listing);
 	sw_autofree uint8_t *hashes = paths.data;
 
-	v.must_succeed = s->terms.prunes_files;
-	v.request.action = v.must_succeed && !s->terms.is_dry_run ? PRUNE : LOOK;
-	v.request.paths = (ProtobufCBinaryData){paths.len, hashes};
-	v.has_new_content = source->deployed == NULL ||
-			    !sw_streq(source->deployed->project->tree, source->pack.tree);
+	v->request.paths = (ProtobufCBinaryData){paths.len, hashes};
+	return visit_nodes(v, err);
+}
+
+static int visit_for_pruning(struct sending *s, const struct source *source, struct sw_error *err)
+{
+	struct visit v = visit_new(s, source->place, source->shown_name);
+
+	v.must_succeed = true;
+	v.request.action = s->terms.is_dry_run ? LOOK : PRUNE;
 	v.report = report_leftovers;
-	return visit_nodes(&v, err);
+	return visit_with_paths(&v, source, err);
+}
+
+static void report_comparison(struct visit *v, const char *node,
+			      const Pb__ProjectSourceReply *reply)
+{
+	struct sending *s = v->sending;
+
+	if (s->is_deployed || s->terms.prunes_files)
+		return;
+	if (reply->n_dropped_files > 0) {
+		sw_autofree char *files =
+			list_files(reply->n_dropped_files, reply->dropped, reply->n_dropped);
+
+		comparison_add_risk(s, v->compared, files);
+	}
+	if (reply->n_dropped_files < reply->n_leftover_files)
+		report_leftovers(v, node, reply);
+}
+
+static bool has_new_content(const struct source *source)
+{
+	return source->deployed == NULL ||
+	       !sw_streq(source->deployed->project->tree, source->pack.tree);
+}
+
+static int visit_for_comparison(struct sending *s, const struct source *source,
+				struct sw_error *err)
+{
+	struct visit v = visit_new(s, source->place, source->shown_name);
+	sw_automsg Pb__ProjectComparison *comparison = comparison_new(s, source);
+	bool is_early = !s->is_deployed;
+
+	v.compared = source;
+	v.request.comparison = comparison;
+	v.has_new_content = has_new_content(source) && is_early && !s->terms.prunes_files;
+	/* Only the keepers have a new tree so far, and after a dry run not even they. */
+	if (has_new_content(source) && is_early && !s->terms.is_dry_run)
+		v.tree = source->pack.tree;
+	v.report = report_comparison;
+	return visit_with_paths(&v, source, err);
+}
+
+static bool is_merged(const struct sending *s, const struct source *source)
+{
+	return source_has_content(source) && source_is_shared(s, source) && source->reset_id == 0;
+}
+
+int copies_compare(struct sending *s, struct sw_error *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < s->n_sources; i++) {
+		const struct source *source = &s->sources[i];
+
+		if (is_merged(s, source) && (!s->is_deployed || has_new_content(source)))
+			rc = visit_for_comparison(s, source, err);
+	}
+	return rc;
 }
 
 int copies_name_leftovers(struct sending *s, const Pb__Mount *m, struct sw_error *err)
@@ -277,8 +378,8 @@ int copies_visit(struct sending *s, struct sw_error *err)
 			rc = visit_for_reset(s, source, err);
 		else if (source->type != SOURCE_DIRECTORY || source->reset_id != 0)
 			continue;
-		else if (source_has_content(source) && source_is_shared(s, source))
-			rc = visit_for_leftovers(s, source, err);
+		else if (is_merged(s, source) && s->terms.prunes_files)
+			rc = visit_for_pruning(s, source, err);
 		else if (source->kind == PB__PROJECT_SOURCE_KIND__SOURCE_DATA &&
 			 !s->terms.is_dry_run)
 			rc = visit_for_owner(s, source, err);

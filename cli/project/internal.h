@@ -68,6 +68,8 @@ struct sending {
 	struct ordered_map
 		failed_keepers; /* the set of the IDs of the nodes that could not store a tree */
 	struct sw_error keeper_error; /* why the first of them could not */
+	Pb__RiskReport *risks; /* what the nodes' copies add to those of the managers, or NULL */
+	bool is_deployed;      /* the managers have taken the deploy */
 };
 
 /* claim.c */
@@ -121,8 +123,24 @@ int source_upload(struct sending *s, struct source *source, struct sw_error *err
 /** Returns NULL if the node does not answer. The caller frees the result. */
 Pb__ProjectPutReply *probe_node_path(const struct sending *s, uint64_t node_id, const char *path);
 
+/* comparison.c */
+/** The caller frees the result. */
+Pb__ProjectComparison *comparison_new(const struct sending *s, const struct source *source);
+/** Notes in this checkout's part of `identity` which trees it has sent. */
+void comparison_record_trees(const struct sending *s, Pb__ProjectIdentity *identity);
+/** Fails unless the deploy itself resolves the conflict that the node has found. */
+int comparison_judge_conflict(const struct sending *s, const struct source *source,
+			      const char *node, const Pb__ProjectConflict *conflict,
+			      struct sw_error *err) SW_MUST_CHECK;
+/** `files` is a phrase that names those which the deploy drops from the source, but which would stay. */
+void comparison_add_risk(struct sending *s, const struct source *source, const char *files);
+
 /* copies.c */
-/** Names the files that stay. Unless it is a dry run, also prunes, announces resets and sets owners. */
+/** A node may send anything as the name of a file. */
+void copies_make_printable(char *name);
+/** Fails on a conflict. Until the deploy has been made, also names the files that stay, and sets `risks`. */
+int copies_compare(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+/** Prunes, announces resets and sets owners. A dry run only says what it would do. */
 int copies_visit(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 /** Names the files that stay although the mount's tree lacks them. */
 int copies_name_leftovers(struct sending *s, const Pb__Mount *m,

@@ -24,6 +24,7 @@ static void sending_fini(struct sending *s)
 	msg_free((ProtobufCMessage *)s->here);
 	msg_free((ProtobufCMessage *)s->identity);
 	msg_free((ProtobufCMessage *)s->record);
+	msg_cleanup(&s->risks);
 }
 
 void project_free(struct sending *s)
@@ -189,6 +190,8 @@ static Pb__Project *make_record(const struct sending *s)
 	key_only.key = s->cluster->project->key;
 	key_only.identity = s->identity;
 	project = msg_clone(&key_only.base);
+	if (project->identity != NULL)
+		comparison_record_trees(s, project->identity);
 	for (size_t i = 0; i < s->n_sources; i++) {
 		Pb__ProjectSource record = PB__PROJECT_SOURCE__INIT;
 
@@ -369,6 +372,22 @@ bool project_is_read_only(const struct sending *s)
 Pb__Project *project_get_record(const struct sending *s)
 {
 	return s->record;
+}
+
+int project_compare_copies(struct sending *s, struct sw_error *err)
+{
+	return s->record != NULL ? copies_compare(s, err) : 0;
+}
+
+const Pb__RiskReport *project_get_risks(const struct sending *s)
+{
+	return s->risks;
+}
+
+int project_check_arrival(struct sending *s, struct sw_error *err)
+{
+	s->is_deployed = true;
+	return project_compare_copies(s, err);
 }
 
 int project_prepare_nodes(struct sending *s, struct sw_error *err)

@@ -41,9 +41,15 @@ bool project_caller_is_viewer(const Pb__ProjectGetReply *reply);
 /** Belongs in the StackApplyRequest. May be NULL. */
 Pb__Project *project_get_record(const struct sending *s);
 /**
- * Call this just before the StackApplyRequest. It names the files that will stay on the nodes, and
- * does there what --prune-files and --reset ask for.
+ * Asks the nodes what the deploy would do to their copies of the sources that containers write to. Fails
+ * if an edit could not arrive, and names the files that will stay. Changes nothing.
  */
+int project_compare_copies(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+/** Returns the risks that project_compare_copies has found, or NULL if there are none. */
+const Pb__RiskReport *project_get_risks(const struct sending *s);
+/** Call this after the deploy's wait. Fails if a container has caused a conflict since the comparison. */
+int project_check_arrival(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
+/** Call this just before the StackApplyRequest. It does on the nodes what --prune-files and --reset ask for. */
 int project_prepare_nodes(struct sending *s, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the stack that this project was under an earlier name, or NULL. One that is still deployed

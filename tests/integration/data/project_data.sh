@@ -65,7 +65,7 @@ check "it shows beside the container's" output_is "2 mine" in_app 'cat /site/* |
 
 echo "== a reset"
 echo 3 >work/settings
-check "a conflict names the way out" output_matches 'changed settings too.*"--reset ./work"' up
+check "a conflict names the way out" output_matches 'have changed ./work/settings.*"--reset ./work"' exits_with 1 up
 check "only a writable source can be reset" output_matches "expected a relative path" not up --reset ./other
 check "a source in a group is reset" output_matches "is kept as shop:./work.kept-2[0-9]{7}-[0-9]{6}" up --reset ./work
 check "it is the project's again" output_is "1 2 3" in_app 'cat /site/* | xargs'

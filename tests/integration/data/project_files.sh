@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: threads, 60 s
+# Test: threads, 90 s
 # Tests that a project's files reach the nodes, and that what containers write stays (docs/operate/project-files.md).
 set -uo pipefail
 LAB=${LAB:-pfiles}
@@ -51,8 +51,14 @@ echo note-2 >notes/b
 check "an edit to another file deploys" up
 check "both changes are there" output_is "mine note-2" run_in shop_notes 'cat /notes/* | xargs'
 echo note-3 | tee notes/a >notes/b
-check "an edit to the same file is reported" output_matches "./notes was left as it is.* changed a too" up
+others=$(tasks_of shop_notes)
+check "an edit to the same file is refused" output_matches 'nothing was changed.* have changed ./notes/a.*"--reset ./notes"' exits_with 1 up
 check "the directory is untouched" output_is "mine note-2" run_in shop_notes 'cat /notes/* | xargs'
+check "and so is its task" output_is "$others" tasks_of shop_notes
+check "a second attempt fares no better" output_matches "have changed ./notes/a" exits_with 1 up
+echo mine >notes/a
+check "with the container's version, it deploys" up
+check "and the other edit arrives" output_is "mine note-3" run_in shop_notes 'cat /notes/* | xargs'
 mkdir ../colleague && cp -a ../shop ../colleague && cd ../colleague/shop && mkdir data && echo local >data/seed
 check "a colleague's deploy changes nothing" output_matches "No changes" up
 check "down succeeds" laptop down -v
@@ -106,6 +112,47 @@ check "it deploys" up
 echo bad >html/index
 check "the update is rolled back" output_matches "rolled back" not up
 check "the old task has its files again" within 30 output_is good run_in web_a 'cat /www/index'
+
+echo "== a container that writes as it stops"
+mkdir -p "$work_dir/late" && cd "$work_dir/late" && echo 1 >conf
+cat >compose.yaml <<'YAML'
+services:
+  a:
+    image: busybox
+    command: [sh, -c, 'trap "echo saved >/conf; exit" TERM; touch /ok; sleep 1000 & wait']
+    healthcheck: {test: test -e /ok, interval: 1s}
+    volumes: ["./conf:/conf"]
+YAML
+check "it deploys" up
+echo 2 >conf
+check "the edit is found not to have arrived" output_matches 'have not arrived.* have changed ./conf' exits_with 1 up
+check "the next deploy does not claim a match" output_matches '"--reset ./conf"' exits_with 1 up
+check "the advice works" eval 'up --reset ./conf && output_is 2 run_in late_a "cat /conf"'
+
+echo "== a deleted file that would still be served"
+mkdir -p "$work_dir"/{laptop/site/www,ci} && cd "$work_dir/laptop/site" && touch www/{index,dump.sql,old.html}
+{ echo "services:" && service a '"./www:/www"'; } >compose.yaml
+cp -a . ../../ci/site && touch www/untracked
+from_ci() (cd "$work_dir/ci/site" && "$@")
+check "the laptop deploys" up
+run_in site_a 'touch /www/cache'
+check "CI is not stopped by the laptop's untracked file" from_ci up
+check "nor the laptop by CI" up
+echo 2 >../../ci/site/www/index
+check "nor CI with an edit" from_ci up
+check "the laptop deploys again" up
+rm ../../ci/site/www/dump.sql
+risk='stale-files: ./www would keep 1 file \(dump.sql\)'
+check "a plan has the risk" output_matches "$risk" from_ci exits_with 7 up --dry-run --refuse-risks
+check "the deploy stops" output_matches "$risk" from_ci exits_with 7 up
+check "--yes goes on" from_ci up --yes
+check "the next one only warns" output_matches "keeps 2 files" from_ci up
+rm www/dump.sql
+check "and so does the laptop's, once it has the deletion" output_matches "keeps 1 file" up
+rm www/old.html
+check "another deletion stops again" output_matches "deploy with --prune-files" exits_with 7 up
+check "the advice removes the files" up --prune-files
+check "and only those" output_is "cache index untracked" run_in site_a 'ls /www | xargs'
 
 echo "== a project on a node"
 on_node n1 sh -c 'mkdir -p /srv/own/data && echo old-row >/srv/own/data/rows && echo conf >/srv/own/conf && cat >/srv/own/compose.yaml' <<YAML
