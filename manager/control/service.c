@@ -13,6 +13,7 @@
 #include "manager/control/backup/deploy_backup.h"
 #include "manager/control/container/secret_variables.h"
 #include "manager/control/data/take_over.h"
+#include "manager/control/deploy/departures.h"
 #include "manager/control/deploy/way_back.h"
 #include "manager/control/image/image_tags.h"
 #include "manager/control/network/adopted_ports.h"
@@ -761,6 +762,7 @@ int ctl_tx_for_service_remove(struct control *c, struct store_tx *tx, const Prot
 	Pb__IdReply *id_reply = (Pb__IdReply *)reply;
 
 	id_reply->id = object->id;
+	departures_add(&id_reply->departures, c->env.store, object->id);
 	if (((const Pb__Service *)object)->removing)
 		return 0;
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, object->id))->removing = true;

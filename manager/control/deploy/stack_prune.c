@@ -1,5 +1,6 @@
 #include "manager/control/deploy/stack_prune.h"
 
+#include "manager/control/deploy/departures.h"
 #include "manager/store/object_uses.h"
 
 #include <string.h>
@@ -69,6 +70,7 @@ void stack_prune(struct deployment *d)
 			continue;
 		((Pb__Service *)store_tx_edit(d->tx, PB__KIND__KIND_SERVICE, s->id))->removing =
 			true;
+		departures_add(&d->reply->departures, d->store, s->id);
 	}
 	prune_objects(d, PB__KIND__KIND_SECRET);
 	prune_objects(d, PB__KIND__KIND_CONFIG);

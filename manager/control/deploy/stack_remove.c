@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/deploy/departures.h"
 #include "manager/control/deploy/last_deploy.h"
 #include "manager/control/route/route_warnings.h"
 #include "manager/data/review.h"
@@ -43,6 +44,7 @@ int ctl_tx_for_stack_remove(struct control *c, struct store_tx *tx, const Protob
 		if (!s->removing)
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
 				->removing = true;
+		departures_add(&remove_reply->departures, c->env.store, s->id);
 		msg_add(&remove_reply->removed, &remove_reply->n_removed,
 			sw_asprintf("service %s", s->spec->name));
 	}
