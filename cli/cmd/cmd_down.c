@@ -8,6 +8,7 @@
 #include "cli/client/dialect.h"
 #include "cli/cmd/compose_state.h"
 #include "cli/cmd/compose_view.h"
+#include "cli/cmd/silent_nodes.h"
 #include "cli/cmd/steps.h"
 #include "cli/image/project_images.h"
 #include "cli/project/project.h"
@@ -222,26 +223,41 @@ static int find_named_volumes(struct cli *cli, const struct plan *p, char ***nam
 	return rc;
 }
 
+static void add_if_anonymous(const char *name, const Pb__Service *const *services,
+			     size_t n_services, char ***names)
+{
+	sw_autofree char *owner = anonymous_volume_owner(name);
+	uint64_t id;
+
+	if (owner == NULL || !sw_id_parse(owner, &id) || sw_strv_has(*names, name))
+		return;
+	for (size_t i = 0; i < n_services; i++)
+		if (services[i]->id == id)
+			*names = sw_strv_add(*names, name);
+}
+
 static int find_anonymous_volumes(struct cli *cli, const Pb__Service *const *services,
 				  size_t n_services, char ***names, struct sw_error *err)
 {
 	const Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 	sw_automsg Pb__UsageReply *r = NULL;
-	int rc = cli_call_rpc(cli, METHOD_Volumes, &request.base, &r, err);
+	sw_auto(silent_nodes) struct silent_nodes silent = {0};
 
-	for (size_t i = 0; rc == 0 && i < r->n_nodes; i++)
-		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
-			const char *name = r->nodes[i]->volumes[k]->name;
-			sw_autofree char *owner = anonymous_volume_owner(name);
-			uint64_t id;
+	if (cli_call_rpc(cli, METHOD_Volumes, &request.base, &r, err) != 0 ||
+	    silent_nodes_read(cli, r, &silent, err) != 0)
+		return err->code;
+	for (size_t i = 0; i < r->n_nodes; i++)
+		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++)
+			add_if_anonymous(r->nodes[i]->volumes[k]->name, services, n_services,
+					 names);
+	/* These can't be removed, and the user must learn that. */
+	for (size_t i = 0; i < silent.copies.n_items; i++) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)silent.copies.items[i];
 
-			if (owner == NULL || !sw_id_parse(owner, &id) || sw_strv_has(*names, name))
-				continue;
-			for (size_t j = 0; j < n_services; j++)
-				if (services[j]->id == id)
-					*names = sw_strv_add(*names, name);
-		}
-	return rc;
+		if (!tie_is_unnamed(copy->name) && silent_nodes_find(&silent, copy) != NULL)
+			add_if_anonymous(copy->name, services, n_services, names);
+	}
+	return 0;
 }
 
 int compose_remove_volumes(struct cli *cli, char ***names, const Pb__Service *const *services,

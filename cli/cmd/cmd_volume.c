@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "cli/cmd/silent_nodes.h"
 #include "cli/cmd/steps.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/cmd/waits.h"
@@ -526,7 +527,7 @@ int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 	sw_autostrv char **names = NULL;
 	int rc = cli_for_each_arg(cli, forget_volume, NULL, err);
 
-	if (rc != 0 || !cli_wants_wait(cli))
+	if (rc != 0 || cli_is_detached(cli))
 		return rc;
 	for (size_t i = 0; i < cli->n_args; i++) {
 		sw_autofree char *name = member_parse_name(cli->args[i]);
@@ -592,6 +593,7 @@ struct removal {
 	bool may_be_missing;
 	FILE *stream; /* gets the names of those that were removed */
 	const Pb__UsageReply *listing;
+	const struct silent_nodes *silent;
 	struct sw_strmap errors; /* name -> text; "" if the volume was removed */
 };
 
@@ -613,6 +615,35 @@ static void record_errors(struct sw_strmap *errors, const Pb__UsageReply *r)
 	}
 }
 
+static char *describe_remains(const Pb__NodeUsage *silent, const char *volume)
+{
+	sw_autofree char *shown = member_display_name(volume);
+	sw_autofree char *command = tie_command("rm", volume);
+
+	return sw_asprintf("node %s may still have volume %s, because it %s. When it is back: %s",
+			   silent->node, shown, silent->error, command);
+}
+
+/* A node that has fallen silent since the listing counts too. */
+static void record_silent_nodes(struct removal *removal, char *const *names,
+				const Pb__UsageReply *r)
+{
+	const Pb__UsageReply *listing = removal->listing;
+
+	for (size_t i = 0; i < r->n_nodes; i++) {
+		const Pb__NodeUsage *n = r->nodes[i], *listed = NULL;
+
+		for (size_t k = 0; *n->error != 0 && k < listing->n_nodes; k++)
+			if (listing->nodes[k]->node_id == n->node_id)
+				listed = listing->nodes[k];
+		for (char *const *name = names; listed != NULL && *name != NULL; name++)
+			if (volume_find_usage(listed, *name) != NULL ||
+			    silent_nodes_may_have(removal->silent, *name))
+				free(sw_strmap_set(&removal->errors, *name,
+						   describe_remains(n, *name)));
+	}
+}
+
 /* Each reply lists all volumes, so the nodes are asked for as many removals as a call allows. */
 static int remove_from_nodes(struct cli *cli, struct removal *removal, struct sw_error *err)
 {
@@ -626,8 +657,10 @@ static int remove_from_nodes(struct cli *cli, struct removal *removal, struct sw
 		for (size_t i = first; i < n && i < first + REMOVALS_PER_CALL; i++)
 			names = sw_strv_add(names, removal->errors.entries[i].key);
 		rc = send_volumes_request(cli, names, &reply, err);
-		if (rc == 0)
-			record_errors(&removal->errors, reply);
+		if (rc != 0)
+			break;
+		record_silent_nodes(removal, names, reply);
+		record_errors(&removal->errors, reply);
 	}
 	return rc;
 }
@@ -654,7 +687,8 @@ static int release_volume(struct cli *cli, size_t arg_index, void *arg, struct s
 	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
 	bool found_on_node = false;
-	int rc = fail_if_in_use(removal->listing, name, &found_on_node, err);
+	int rc = fail_if_in_use(removal->listing, name, &found_on_node, err)
+			 ?: silent_nodes_check(removal->silent, name, err);
 
 	request.ref = name;
 	if (rc == 0)
@@ -674,7 +708,6 @@ static int release_volume(struct cli *cli, size_t arg_index, void *arg, struct s
 
 static int remove_volumes(struct cli *cli, struct removal removal, struct sw_error *err)
 {
-	const Pb__UsageReply *listing = removal.listing;
 	size_t n = sw_strv_len(removal.names);
 	struct sw_error node_err;
 	int rc = cli_for_each(cli, n, release_volume, &removal, err);
@@ -682,12 +715,6 @@ static int remove_volumes(struct cli *cli, struct removal removal, struct sw_err
 
 	if (node_rc == 0)
 		node_rc = cli_for_each(cli, n, report_removal, &removal, &node_err);
-	for (size_t i = 0; removal.errors.n_entries > 0 && i < listing->n_nodes; i++)
-		if (*listing->nodes[i]->error != 0)
-			cli_warn("nothing was deleted on %s: what it has stays on its disk, until "
-				 "you "
-				 "run \"swarmctl volume rm\" again when it is back",
-				 listing->nodes[i]->node);
 	sw_strmap_fini(&removal.errors, free);
 	if (node_rc == 0)
 		return rc;
@@ -819,12 +846,13 @@ int volumes_remove(struct cli *cli, char *const *names, bool may_be_missing, FIL
 		   struct sw_error *err)
 {
 	sw_automsg Pb__UsageReply *volume_listing = NULL;
+	sw_auto(silent_nodes) struct silent_nodes silent = {0};
 
-	if (volumes_await_release(cli, names, &volume_listing, err) != 0)
+	if (volumes_await_release(cli, names, &volume_listing, err) != 0 ||
+	    silent_nodes_read(cli, volume_listing, &silent, err) != 0)
 		return err->code;
-	report_nodes_without_listing(volume_listing);
-	return remove_volumes(cli, (struct removal){names, may_be_missing, stream, volume_listing},
-			      err);
+	return remove_volumes(
+		cli, (struct removal){names, may_be_missing, stream, volume_listing, &silent}, err);
 }
 
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)

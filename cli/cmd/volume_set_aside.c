@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "cli/client/dialect.h"
 #include "cli/client/volume_usage.h"
+#include "cli/cmd/silent_nodes.h"
 #include "cli/cmd/steps.h"
 #include "proto/msg.h"
 
@@ -30,14 +31,20 @@ static int release_name(struct cli *cli, char *volume, char **ret_kept, struct s
 	return rc;
 }
 
-/* A node that is silent matters only if it has the volume, which nobody can tell. */
-static int check_node(const Pb__NodeUsage *node, const char *volume, struct sw_error *err)
+struct setting_aside {
+	char *const *names;
+	struct silent_nodes silent;
+};
+
+static int check_node(const struct silent_nodes *silent, const Pb__NodeUsage *node,
+		      const char *volume, struct sw_error *err)
 {
 	const Pb__VolumeUsage *u = volume_find_usage(node, volume);
 
-	if (*node->error != 0)
-		cli_warn("node %s %s. If it has volume %s, its files keep that name", node->node,
-			 node->error, volume);
+	if (*node->error != 0 && silent_nodes_may_have(silent, volume))
+		return sw_fail(err, SW_EPRECOND,
+			       "node %s %s. If it has volume %s, its files keep that name",
+			       node->node, node->error, volume);
 	if (u == NULL || u->removed)
 		return 0;
 	return sw_fail(
@@ -48,22 +55,24 @@ static int check_node(const Pb__NodeUsage *node, const char *volume, struct sw_e
 		*u->error != 0 ? u->error : "only release 0.6 can set them aside", volume);
 }
 
-static int set_aside(struct cli *cli, size_t index, void *names, struct sw_error *err)
+static int set_aside(struct cli *cli, size_t index, void *arg, struct sw_error *err)
 {
-	char *volume = ((char **)names)[index];
+	const struct setting_aside *all = arg;
+	char *volume = all->names[index];
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 	sw_automsg Pb__UsageReply *reply = NULL;
 	sw_autofree char *kept = NULL;
 	bool had_files = false;
 
-	if (release_name(cli, volume, &kept, err) != 0)
+	if (silent_nodes_check(&all->silent, volume, err) != 0 ||
+	    release_name(cli, volume, &kept, err) != 0)
 		return err->code;
 	request.set_aside = &kept;
 	request.n_set_aside = 1;
 	if (cli_call_rpc(cli, METHOD_Volumes, &request.base, &reply, err) != 0)
 		return err->code;
 	for (size_t i = 0; i < reply->n_nodes; i++) {
-		if (check_node(reply->nodes[i], volume, err) != 0)
+		if (check_node(&all->silent, reply->nodes[i], volume, err) != 0)
 			return err->code;
 		had_files |= volume_find_usage(reply->nodes[i], volume) != NULL;
 	}
@@ -79,8 +88,12 @@ static int set_aside(struct cli *cli, size_t index, void *names, struct sw_error
 int volumes_set_aside(struct cli *cli, char *const *names, struct sw_error *err)
 {
 	sw_automsg Pb__UsageReply *listing = NULL;
+	struct setting_aside all = {.names = names};
+	int rc = volumes_await_release(cli, names, &listing, err)
+			 ?: silent_nodes_read(cli, listing, &all.silent, err);
 
-	if (volumes_await_release(cli, names, &listing, err) != 0)
-		return err->code;
-	return cli_for_each(cli, sw_strv_len(names), set_aside, (void *)names, err);
+	if (rc == 0)
+		rc = cli_for_each(cli, sw_strv_len(names), set_aside, &all, err);
+	silent_nodes_fini(&all.silent);
+	return rc;
 }
