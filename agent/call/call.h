@@ -61,6 +61,10 @@ enum { USAGE_MANY_ZOMBIES = 20 }; /* fewer may be reported as none */
 void usage_measure_everything(const struct call_env *env,
 			      void (*cb)(const Pb__NodeUsage *usage, void *arg), void *arg);
 
+/** Serves a Usage call that has `departing_service_ids`. */
+void departures_await(const struct call_env *env, struct rpc_stream *s,
+		      const Pb__UsageRequest *request);
+
 /* ---- parts of the Volumes call, which block (internal to this directory) ---- */
 
 /** Adds the request's questions about access to the reply, with their users' IDs. */

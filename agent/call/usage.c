@@ -182,6 +182,11 @@ void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = usage_on_stream_end};
 	const struct call_env *env = arg;
+
+	if (((const Pb__UsageRequest *)m)->n_departing_service_ids > 0) {
+		departures_await(env, s, (const Pb__UsageRequest *)m);
+		return;
+	}
 	struct usage_call *u = sw_new(struct usage_call);
 
 	u->task_filter = ((const Pb__UsageRequest *)m)->task_id;

@@ -2,6 +2,7 @@
 #include "cli/adopt/internal.h"
 
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_departures.h"
 
 /* ---- the way back ---- */
 
@@ -21,6 +22,8 @@ static int remove_stack(struct cli *cli, char *name, struct sw_error *err)
 	    (rc = cli_call_rpc(cli, METHOD_StackRemove, &request.base, &reply, err)) != 0 &&
 	    rc != SW_ENOTFOUND)
 		return rc;
+	if (reply != NULL)
+		departures_note(cli_waiting(cli), stack->id, reply->departures);
 	rc = wait_until_removed(cli_waiting(cli), PB__KIND__KIND_STACK, stack->id, name, err);
 	if (rc == 0 && cli->exit_status != 0)
 		return sw_fail(err, SW_ECANCELED, "interrupted");

@@ -9,6 +9,11 @@
 
 void waiting_fini(struct waiting *w)
 {
+	struct ordered_map_iter it = ordered_map_begin(&w->departures);
+
+	for (ProtobufCMessage *m; (m = ordered_map_next(&it)) != NULL;)
+		msg_free(m);
+	ordered_map_fini(&w->departures);
 	msg_cleanup(&w->data_change);
 	sw_strv_free(w->deployed_services);
 	msg_cleanup(&w->routes_before);

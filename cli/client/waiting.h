@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/clock.h"
+#include "base/ordered_map.h"
 #include "base/strmap.h"
 #include "cli/client/facts.h"
 #include "cli/client/reporter.h"
@@ -27,6 +28,7 @@ struct waiting {
 	bool removes_tasks; /* along with their records */
 	uint64_t
 		proxies_changed_ms; /* when it changed their settings, which no node confirms; or 0 */
+	struct ordered_map departures; /* a removed service or stack -> its Departures */
 
 	struct sw_strmap told; /* what has been warned about */
 	size_t n_killed_services;

@@ -14,6 +14,7 @@
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_affected.h"
 #include "cli/deploy/wait_containers.h"
+#include "cli/deploy/wait_departures.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/output/question.h"
 #include "cli/project/project.h"
@@ -491,10 +492,8 @@ static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
 	unsigned flags = cli_shared_flag(cli, "remove-orphans") ? 0 : VIEW_ACTIVE_ONLY;
 	sw_auto(compose_view) struct compose_view v = {0};
 	sw_auto(batch) struct batch b = {0};
-	sw_auto(ordered_map) struct ordered_map awaited = {0};
-	/* With --wait, each service is awaited in its turn, as in Compose. */
-	bool waits = (is_start || is_restart) && cli_wants_wait(cli),
-	     waits_at_end = waits && !cli_shared_flag(cli, "wait");
+	/* As in Compose, only --wait has each service awaited in its turn. */
+	bool waits = (is_start || is_restart) && cli_shared_flag(cli, "wait");
 	int rc;
 
 	if (action == PB__TASK_ACTION__TASK_ACTION_KILL && dialect()->kills_one_offs)
@@ -523,16 +522,10 @@ static int act(struct cli *cli, Pb__TaskAction action, struct sw_error *err)
 	if (waits && is_restart && routes_are_possible(&v.services) &&
 	    cli_note_routes(cli, err) != 0)
 		return err->code;
-	for (size_t i = 0; waits_at_end && i < b.n; i++)
-		ordered_map_set(&awaited, ordered_map_id_key(b.services[i]->id), cli);
 	cli_waiting(cli)->keeps_specs = waits && is_restart;
 	if (is_restart && stop_sidecars(cli, &v, &b, err) != 0)
 		return err->code;
 	rc = act_in_order(cli, &v, &b, action, err);
-	if (rc == 0 && waits_at_end) {
-		cli_reporter(cli)->is_quiet = false;
-		rc = wait_for_listed(cli_waiting(cli), &awaited, err);
-	}
 	if (rc == 0 && (is_start || is_restart))
 		warn_about_edits(cli, &v);
 	return rc;
@@ -621,6 +614,8 @@ int compose_remove_services(struct cli *cli, const struct compose_view *v,
 		report_step(v, services[i], "Removing");
 		request.ref = id.text;
 		rc = cli_call_rpc(cli, METHOD_ServiceRemove, &request.base, &reply, err);
+		if (rc == 0)
+			departures_note(cli_waiting(cli), services[i]->id, reply->departures);
 		for (size_t k = 0; rc == 0 && k < reply->n_warnings; k++)
 			cli_warn("%s", reply->warnings[k]);
 	}

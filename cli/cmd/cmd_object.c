@@ -15,6 +15,7 @@
 #include "cli/cmd/waits.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_affected.h"
+#include "cli/deploy/wait_departures.h"
 #include "cli/output/human.h"
 #include "cli/output/table.h"
 #include "proto/msg.h"
@@ -198,6 +199,7 @@ static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	if (rc != 0)
 		return rc;
 	r->ids[i] = reply->id;
+	departures_note(cli_waiting(cli), reply->id, reply->departures);
 	for (size_t k = 0; k < reply->n_warnings; k++)
 		cli_warn("%s", reply->warnings[k]);
 	msg_free(&reply->base);
@@ -362,7 +364,7 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 				   const Pb__Secret *object, struct sw_error *err)
 {
 	Pb__SecretSpec *s = object->spec;
-	bool waits = cli->n_args == 2 && cli_wants_wait(cli);
+	bool waits = cli->n_args == 2 && !cli_is_detached(cli);
 	Pb__SecretUpdateRequest secret_request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__ConfigUpdateRequest config_request = PB__CONFIG_UPDATE_REQUEST__INIT;
 	bool is_secret = k->pb_kind == PB__KIND__KIND_SECRET;

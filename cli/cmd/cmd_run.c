@@ -12,6 +12,7 @@
 #include "cli/client/watch.h"
 #include "cli/cmd/session.h"
 #include "cli/deploy/docker_ports.h"
+#include "cli/deploy/wait_departures.h"
 #include "cli/image/registry_share.h"
 #include "cli/names/local_project.h"
 #include "cli/output/guard.h"
@@ -174,7 +175,11 @@ static int remove_job(struct one_off_run *r, struct sw_error *err)
 
 	request.ref = id.text;
 	rc = client_call(r->client, METHOD_ServiceRemove, &request.base, &reply, err);
-	return rc == SW_ENOTFOUND ? 0 : rc;
+	/* A task that still runs has its grace period, which a user who pressed Ctrl-C is spared. */
+	if (rc != 0 || r->task == NULL || !task_has_ended(r->task))
+		return rc == SW_ENOTFOUND ? 0 : rc;
+	departures_note(cli_waiting(r->cli), r->job_id, reply->departures);
+	return departures_wait(cli_waiting(r->cli), r->job_id, id.text, err);
 }
 
 /*

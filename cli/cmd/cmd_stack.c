@@ -12,6 +12,7 @@
 #include "cli/cmd/deploy_command.h"
 #include "cli/cmd/steps.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_departures.h"
 #include "cli/names/offer.h"
 #include "cli/output/human.h"
 #include "cli/service/project_files.h"
@@ -94,7 +95,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	return wait_until_converged(cli_waiting(cli), c.deploy.reply->stack_id,
 				    0 /* all services */,
 				    /* rollback_requested */ false, err)
-		       ?: deploy_command_check_tags(&c, err);
+		       ?: deploy_command_conclude(&c, err);
 }
 
 int cmd_stack_plan(struct cli *cli, struct sw_error *err)
@@ -241,6 +242,7 @@ static int begin_removal(struct cli *cli, const char *ref, uint64_t *ret_id, str
 		fflush(stdout);
 		for (size_t k = 0; k < r->n_warnings; k++)
 			cli_warn("%s", r->warnings[k]);
+		departures_note(cli_waiting(cli), s->id, r->departures);
 		msg_free(&r->base);
 		*ret_id = s->id;
 	}

@@ -60,11 +60,13 @@ static int show_logs(struct cli *cli, const struct compose_view *v, int64_t bega
 	return rc ?: compose_logs_print(&logs, err);
 }
 
-static int wait_and_report(const struct up_follower *f, int64_t began_ms, struct sw_error *err)
+static int wait_and_report(struct deploy_command *c, const struct up_follower *f, int64_t began_ms,
+			   struct sw_error *err)
 {
 	struct cli *cli = f->cli;
 	struct compose_view *v = f->view;
-	int rc = wait_until_up(cli_waiting(cli), v->stack_id, err);
+	int rc = wait_until_up(cli_waiting(cli), v->stack_id, err)
+			 ?: deploy_command_conclude(c, err);
 
 	if (rc != 0 || cli->exit_status != 0 || cli_reporter(cli)->is_quiet || f->is_detached)
 		return rc;
@@ -106,8 +108,9 @@ static int deploy_and_wait(struct deploy_command *c, struct compose_view *view, 
 	if (cli->waiting.deployed_services == NULL)
 		return 0;
 	if (goes_by_containers(&follower))
-		return up_follower_run(&follower, err);
-	return wait_and_report(&follower, began_ms, err);
+		return up_follower_run(&follower, err)
+			       ?: (is_detached ? deploy_command_conclude(c, err) : 0);
+	return wait_and_report(c, &follower, began_ms, err);
 }
 
 int up_run(struct deploy_command *c, struct compose_view *view, bool is_detached,

@@ -1,5 +1,6 @@
 #include "cli/cmd/deploy_command.h"
 #include "cli/backup/kept_release.h"
+#include "cli/deploy/wait_departures.h"
 #include "proto/deploy/missing_parts.h"
 
 #include "base/buf.h"
@@ -323,6 +324,19 @@ int deploy_command_check_tags(const struct deploy_command *c, struct sw_error *e
 		       sw_buf_str(&tags),
 		       d->intent->rules == RULES_CHOSEN_COMPOSE ? "--pull missing"
 								: "--resolve-image changed");
+}
+
+int deploy_command_conclude(struct deploy_command *c, struct sw_error *err)
+{
+	const struct deploy *d = &c->deploy;
+	struct waiting *waiting = cli_waiting(c->cli);
+
+	if (c->cli->exit_status != 0)
+		return 0;
+	departures_note(waiting, d->reply->stack_id, d->reply->departures);
+	if (departures_wait(waiting, d->reply->stack_id, "the removed services", err) != 0)
+		return err->code;
+	return d->files != NULL ? project_check_arrival(d->files, err) : 0;
 }
 
 static bool awaits_kept_files(const struct deploy *d)

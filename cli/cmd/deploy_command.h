@@ -37,7 +37,12 @@ int deploy_command_prepare(struct deploy_command *c, const char *verb,
 int deploy_command_apply(struct deploy_command *c, struct sw_error *err) SW_MUST_CHECK;
 /** Ends a command that has worked otherwise: fails with SW_ETIMEOUT if a registry's outage has kept an image. */
 int deploy_command_check_tags(const struct deploy_command *c, struct sw_error *err) SW_MUST_CHECK;
-/** Like deploy_command_apply, for a rollback, which needs no preparation. */
+/**
+ * Call this after the wait. It waits for the containers of removed services to be gone, and fails if the
+ * edits of a sent folder have not arrived after all.
+ */
+int deploy_command_conclude(struct deploy_command *c, struct sw_error *err) SW_MUST_CHECK;
+/** Like deploy_command_apply, but for a rollback, which needs no preparation. */
 int deploy_command_roll_back(struct deploy_command *c, const char *ref, uint64_t generation,
 			     struct sw_error *err) SW_MUST_CHECK;
 

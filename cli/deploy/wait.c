@@ -10,6 +10,7 @@
 #include "base/units.h"
 #include "cli/client/dialect.h"
 #include "cli/client/link.h"
+#include "cli/deploy/wait_departures.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/deploy/wait_kills.h"
 #include "cli/deploy/wait_owners.h"
@@ -410,8 +411,10 @@ int wait_until_removed(struct waiting *waiting, Pb__Kind kind, uint64_t id, cons
 	rc = wait_run_watch(waiting, &r.watch, &request, WAIT_DEFAULT_TIMEOUT_MS, err);
 	if (rc == 0 && r.watch.has_timed_out)
 		rc = sw_fail(err, SW_ETIMEOUT, "%s is still being removed", name);
-	if (rc == 0 && r.watch.is_over)
+	if (rc == 0 && r.watch.is_over) {
 		kills_report_removed(waiting, request.stack_id, request.service_id);
+		rc = departures_wait(waiting, id, name, err);
+	}
 	watch_fini(&r.watch);
 	return rc;
 }

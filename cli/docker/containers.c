@@ -366,7 +366,7 @@ static void check_status_filter(struct request *r)
 			sw_fail(&r->err, SW_EINVAL, "invalid filter 'status=%.60s'", value);
 }
 
-/* `down` returns once a task has ended and the managers have dropped it. Its files go a moment later. */
+/* The managers have dropped such a task, as when a service is scaled down. Its files go a moment later. */
 static bool is_removed_task(const Pb__Container *c)
 {
 	return c->state == PB__CONTAINER_STATE__CONTAINER_REMOVING &&

@@ -118,6 +118,14 @@ bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Conta
 	return false;
 }
 
+/* tests/integration/deploy/removal.sh covers this part of the call. */
+void departures_await(const struct call_env *env, struct rpc_stream *s,
+		      const Pb__UsageRequest *request)
+{
+	(void)env, (void)s, (void)request;
+	fail();
+}
+
 void vol_mark_unused(struct vol_store *s, const char *name, const char *container_id)
 {
 	(void)s;

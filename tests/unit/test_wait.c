@@ -12,6 +12,7 @@
 #include "base/units.h"
 #include "cli/client/client.h"
 #include "cli/deploy/wait.h"
+#include "cli/deploy/wait_departures.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/deploy/wait_kills.h"
 #include "cli/deploy/wait_owners.h"
@@ -128,6 +129,12 @@ void kills_report_wait(struct waiting *waiting, const struct wait_scope *scope, 
 void kills_report_removed(struct waiting *waiting, uint64_t stack_id, uint64_t service_id)
 {
 	(void)waiting, (void)stack_id, (void)service_id;
+}
+
+int departures_wait(struct waiting *waiting, uint64_t id, const char *name, struct sw_error *err)
+{
+	(void)waiting, (void)id, (void)name, (void)err;
+	return 0;
 }
 
 void http_report_routes(struct waiting *waiting, const struct ordered_map *services,

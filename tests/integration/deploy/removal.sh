@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 70 s
+# Test: functional, 100 s
 # `up` and `down` tell the truth: a removal stops dependents first and leaves what other projects use, and a deploy
 # that takes a site with data down fails.
 set -uo pipefail
@@ -79,4 +79,56 @@ check "and the site answers" within 10 output_is blog visit
 echo "== both projects together"
 check "are removed" ctl n1 stack rm shop blog
 check "and so is the network" within 10 output_is "" edge_id
+
+echo "== an orphan with a route"
+mkdir "$work_dir/mall" && cd "$work_dir/mall" || exit
+cat >mall.yml <<'YML'
+name: mall
+x-idle: &idle {image: busybox, command: sleep 1d, stop_signal: KILL, deploy: {placement: {constraints: [node.hostname==n1]}}}
+services:
+  app: {<<: *idle, volumes: [files:/files]}
+  old: {<<: *idle, command: httpd -f -h /etc, x-http: {host: old.test, port: 80, certificate: none}}
+volumes: {files: }
+YML
+grep -v '^  old:' mall.yml >less.yml
+api() { curl -sS -o /dev/null -w '%{http_code}' --unix-socket "$run_dir/n1/run/docker.sock" "${@:2}" "http://docker/$1"; }
+orphan="mall_old is no longer in its project, but still has a route"
+check "the project is deployed" ctl n1 up -d -f mall.yml
+check "a deploy of one service makes no orphan" eval 'ctl n1 up -d -f mall.yml --force-recreate app && output_lacks "$orphan" ctl n1 status'
+check "its container can be inspected" output_is 200 api containers/mall-old-1/json
+check "a service leaves the file" ctl n1 up -d -f less.yml --yes
+check "status names it" output_matches "$orphan" ctl n1 status
+check "with the command that removes it" output_matches "swarmctl service rm mall_old" ctl n1 status
+
+echo "== what is reported as removed is gone"
+# Deleting so many files takes the node longer than the next request needs to arrive.
+litter() { ctl n1 exec "$1" sh -c 'mkdir /litter && cd /litter && seq 20000 | xargs touch'; }
+litter mall_old
+check "an orphan is removed" ctl n1 up -d -f less.yml --remove-orphans --yes
+check "its container is gone" output_is 404 api containers/mall-old-1/json
+litter mall_app
+check "the project is taken down" ctl n1 down -f less.yml
+check "its container is gone" output_is 404 api containers/mall-app-1/json
+check "and its volume is free" output_is 204 api volumes/mall_files -X DELETE
+
+echo "== down -v while a node is down"
+mkdir "$work_dir/far" && cd "$work_dir/far" || exit
+cat >far.yml <<'YML'
+name: far
+x-idle: &idle {image: busybox, command: [sh, -c, 'touch /data/row; exec sleep 1d'], stop_signal: KILL}
+services:
+  db: {<<: *idle, volumes: [rows:/data, /scratch], deploy: {placement: {constraints: [node.hostname==n2]}}}
+  near: {<<: *idle, volumes: [near:/data], deploy: {placement: {constraints: [node.hostname==n1]}}}
+volumes: {rows: , near: }
+YML
+check "the project is deployed" ctl n1 up -d -f far.yml
+"$lab_script" kill n2 agent
+check "n2 is down" within 30 node_is n2 down
+check "the command fails" eval 'exits_with 1 ctl n1 down -v -f far.yml >said 2>&1'
+check "it names the volume and its node" output_matches "volume far_rows was not removed, because node n2" cat said
+check "and the anonymous one" output_matches "volume anon-.* was not removed" cat said
+check "it lists only what is gone" output_is far_near grep '^far_' said
+"$lab_script" start n2
+check "n2 is back" within 30 node_is n2 ready
+check "the same command finishes the work" within 30 output_matches "^far_rows" ctl n1 down -v -f far.yml
 finish_test
