@@ -16,6 +16,7 @@
 #include "proto/route/http_maintenance.h"
 #include "proto/route/http_route.h"
 #include "proto/route/http_status.h"
+#include "proto/service_state.h"
 
 #include <stdio.h>
 
@@ -366,6 +367,52 @@ static bool has_no_way_back(const struct store *store, uint64_t stack_id)
 	return true;
 }
 
+/* A deploy that only leaves a service out makes no generation, so just the project's record shows it. */
+static bool was_left_out_since(const struct store *store, const Pb__Service *s,
+			       const Pb__StackGeneration *g)
+{
+	const Pb__Project *project = (const Pb__Project *)store_find_by_name(
+		store, PB__KIND__KIND_PROJECT, g->spec->name);
+	sw_autofree char *prefix = sw_asprintf("%s_", g->spec->name);
+	const char *key = sw_skip_prefix(s->spec->name, prefix);
+
+	if (project == NULL || project->identity == NULL || key == NULL ||
+	    !spec_follows_compose(s->spec) || project->updated_ms <= g->created_ms)
+		return false;
+	for (size_t i = 0; i < project->identity->n_services; i++)
+		if (sw_streq(project->identity->services[i]->name, key))
+			return false;
+	return true;
+}
+
+/* One that is newer than the generation has come through Docker's API, with the stack's label. */
+static bool is_orphan(const struct store *store, const Pb__Service *s)
+{
+	const Pb__Stack *stack = store_stack(store, s->stack_id);
+	struct store_iter it = {0};
+
+	if (stack == NULL)
+		return false;
+	for (const Pb__StackGeneration *g;
+	     (g = store_next_generation(store, stack->id, &it)) != NULL;)
+		if (g->generation == stack->generation)
+			return s->created_ms <= g->created_ms &&
+			       (stack_spec_find_service(g->spec, s->spec->name) == NULL ||
+				was_left_out_since(store, s, g));
+	return false;
+}
+
+static void check_orphan(struct survey *sv, const Pb__Service *s, const Pb__HttpSite *site)
+{
+	if (site->n_rules == 0 || s->stopped || !is_orphan(sv->store, s))
+		return;
+	Pb__Problem *p = new_problem(PROBLEM_ORPHAN_ROUTE, s);
+
+	problem_add_detail(p, "Visitors can still reach it at %s.",
+			   *site->rules[0]->host != 0 ? site->rules[0]->host : "any host name");
+	survey_add(sv, p);
+}
+
 static void check_service(struct survey *sv, const struct condition *c)
 {
 	const Pb__Service *s = c->service;
@@ -378,6 +425,7 @@ static void check_service(struct survey *sv, const struct condition *c)
 		check_certificates(sv, s, site);
 		check_refused_routes(sv, s, site);
 		check_restore_page(sv, s, site);
+		check_orphan(sv, s, site);
 	}
 	if (!s->removing && s->maintenance != NULL)
 		add_maintenance(sv, s);

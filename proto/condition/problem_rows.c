@@ -177,6 +177,15 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 			       .cause = "A program on a host already listens on a port that the "
 					"service publishes.",
 			       .remedy = "Stop that program, or publish another port or address."},
+	[PROBLEM_ORPHAN_ROUTE] =
+		{"orphan-route", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
+		 .title = "{SERVICE} is no longer in its project, but still has a route",
+		 .next_step = "swarmctl service rm {SERVICE}",
+		 .cause = "The files of the last deploy do not define the service, and a deploy "
+			  "removes none unless it is asked to. This raises no alert.",
+		 .remedy = "Remove the service, which keeps its data, or define it in the files "
+			   "again.",
+		 .is_remark = true, .raises_no_alert = true},
 	[PROBLEM_DATA_LEFT_ON_NODE] = {"data-left-on-node", ABOUT_SERVICE, SEVERITY(NOTICE),
 				       KEY_BY_TITLE, .title = "{SERVICE} left data behind",
 				       .next_step = "swarmctl volume forget {VOLUME}",

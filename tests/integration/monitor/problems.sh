@@ -116,6 +116,6 @@ while read -r -u 3 step; do
 	else
 		check "$step" ctl n1 "${words[@]}"
 	fi
-done 3< <(list_next_steps)
+done 3< <(list_next_steps | grep -v "^service rm "; list_next_steps | grep "^service rm ") # the others need the service
 check "the neighbor was left alone" has_running_tasks n1 blog_web 1
 finish_test
