@@ -8,7 +8,6 @@ static const struct dialect own = {
 	.program = "swarmctl",
 	.default_pull = "always",
 	.rebuilds = true,
-	.waits_at_terminal = true,
 	.restarts_failures = true,
 	.removes_one_offs = true,
 };

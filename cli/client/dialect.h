@@ -13,7 +13,6 @@ struct dialect {
 	const char *default_pull;  /* the value of `up --pull` */
 	bool rebuilds;             /* `up` builds an image again although it exists */
 	bool run_deploys;          /* `run` updates dependencies, and takes the latest images */
-	bool waits_at_terminal;    /* there, `start` and `restart` wait as with --wait */
 	bool restarts_failures;    /* a service without `restart` is restarted when it fails */
 	bool reruns_finished;      /* `up` runs a finished service again although it is unchanged */
 	bool attaches;             /* `up` stays until the containers exit, and Ctrl-C stops them */

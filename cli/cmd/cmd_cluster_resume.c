@@ -31,7 +31,7 @@ static bool is_released(const Pb__Service *s, const void *arg)
 static int await_services(struct cli *cli, const Pb__ClusterResumeReply *reply,
 			  struct sw_error *err)
 {
-	if (!cli_wants_wait(cli))
+	if (cli_is_detached(cli))
 		return 0;
 	fflush(stdout);
 	cli_waiting(cli)->keeps_specs = true;

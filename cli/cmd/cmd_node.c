@@ -343,7 +343,9 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 {
 	const char *availability = cli_option_value(cli, "availability");
 	bool is_drain = availability != NULL && sw_streq(availability, "drain");
-	bool waits = is_drain ? cli_wants_wait(cli) : cli_flag_is_on(cli, "wait");
+	/* Docker's drain returns at once. It can't move data, so no script expects that of ours. */
+	bool waits = cli_flag_is_on(cli, "wait") ||
+		     (cli_flag_is_on(cli, "with-data") && !cli_is_detached(cli));
 	int rc = 0;
 
 	if (cli_flag_is_on(cli, "with-data"))
@@ -362,6 +364,11 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 		return rc;
 	printf("%s\n", cli->args[0]);
 	fflush(stdout);
+	if (is_drain && !waits && !cli_is_detached(cli) && !cli_flag_is_on(cli, "quiet"))
+		fprintf(stderr,
+			"The drain has only begun. To wait until the tasks run elsewhere: "
+			"swarmctl node update --wait %s\n",
+			cli->args[0]);
 	return waits ? wait_until_drained(cli_waiting(cli), cli->args[0], err) : 0;
 }
 
@@ -422,7 +429,7 @@ int cmd_rebalance(struct cli *cli, struct sw_error *err)
 	if (cli->n_args == 1)
 		request.service = cli->args[0];
 	request.dry_run = cli_flag_is_on(cli, "dry-run");
-	bool waits = !request.dry_run && cli_wants_wait(cli);
+	bool waits = !request.dry_run && !cli_is_detached(cli);
 
 	if (rc == 0 && waits)
 		rc = cli_note_routes(cli, err);

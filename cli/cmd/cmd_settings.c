@@ -634,7 +634,7 @@ static int await_routes(struct cli *cli, struct sw_error *err)
 
 int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 {
-	bool waits = changes_routes(cli) && cli_wants_wait(cli);
+	bool waits = changes_routes(cli) && !cli_is_detached(cli);
 	int rc;
 
 	if (!settings_any_option_given(cli))

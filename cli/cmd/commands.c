@@ -33,6 +33,10 @@
 	{                                                                                 \
 		"detach", 'd', NULL, "Exit immediately instead of waiting for the result" \
 	}
+#define WAIT                                                         \
+	{                                                            \
+		"wait", 0, NULL, "Wait for the result (the default)" \
+	}
 #define LABEL                                                              \
 	{                                                                  \
 		"label", 'l', "KEY=VALUE", "Set a label (can be repeated)" \
@@ -59,7 +63,7 @@
 /* The commands for secrets and for configs share these options. */
 #define SECRET_UPDATE_OPTIONS                                                             \
 	OPTIONS({"label-add", 0, "KEY=VALUE", "Add or update a label (can be repeated)"}, \
-		{"label-rm", 0, "KEY", "Remove a label (can be repeated)"}, WAIT, TIMEOUT)
+		{"label-rm", 0, "KEY", "Remove a label (can be repeated)"}, DETACH, WAIT, TIMEOUT)
 #define SECRET_CREATE_OPTIONS \
 	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver (only golang is supported)"})
 
@@ -192,7 +196,9 @@ static const struct cli_option cluster_update_options[] = {
 	{"http-proxy-protocol", 0, "on|off", "Expect the PROXY protocol from the trusted proxies"},
 	{"http-trusted-proxies", 0, "RANGES", "Believe what these proxies say about the client"},
 	{"http-ports", 0, "HTTP,HTTPS", "The ports on which routes answer (default 80,443)"},
-	{"wait", 0, NULL, "Wait until changed routes answer (the default at a terminal)"},
+	DETACH,
+	{"wait", 0, NULL, "Wait until changed routes answer (the default)"},
+	TIMEOUT,
 	{"webhook-add", 0, "URL", "Post the cluster's events to this URL"},
 	{"webhook-only", 0, "EVENTS",
 	 "With --webhook-add, post only these events, such as alert or node.down,task.fail"},
@@ -222,7 +228,7 @@ static const struct cli_option node_update_options[] = {
 	{"force", 0, NULL,
 	 "When draining, stop all tasks at once, ignoring each service's update order"},
 	{"wait", 0, NULL,
-	 "Wait until the node's tasks run elsewhere (the default for a drain at a terminal)"},
+	 "Wait until the node's tasks run elsewhere (the default with --with-data)"},
 	{"with-data", 0, NULL, "When draining, first move the node's volumes to other nodes"},
 	LEAVE_OTHER_DATA,
 	{"timeout", 0, "DURATION", "Stop waiting after this time (default 15m)"},
@@ -600,10 +606,10 @@ const struct command cli_commands[] = {
 	 cmd_cluster_backup, 1, 1, false},
 	{"cluster start", "[OPTIONS] [STACK...]",
 	 "Start the services of a restored cluster, or stacks whose data is not back",
-	 OPTIONS(WAIT, TIMEOUT), cmd_cluster_start, 0, NO_LIMIT, false},
+	 OPTIONS(DETACH, WAIT, TIMEOUT), cmd_cluster_start, 0, NO_LIMIT, false},
 	{"cluster resume", "[OPTIONS]",
-	 "Resume the schedules, webhooks and hooks of a restored cluster", OPTIONS(WAIT, TIMEOUT),
-	 cmd_cluster_resume, 0, 0, false},
+	 "Resume the schedules, webhooks and hooks of a restored cluster",
+	 OPTIONS(DETACH, WAIT, TIMEOUT), cmd_cluster_resume, 0, 0, false},
 	{"cluster upgrade", "[OPTIONS]", "Install a release over ssh, one node at a time",
 	 cluster_upgrade_options, cmd_cluster_upgrade, 0, 0, false},
 	{"cluster recover", "[OPTIONS]",
@@ -905,7 +911,7 @@ const struct command cli_commands[] = {
 	 volume_restore_options, cmd_volume_restore, 1, 1, false},
 	{"volume forget", "[OPTIONS] VOLUME|PATH...",
 	 "Stop waiting for a volume's data, or dismiss a notice about it; deletes no files",
-	 OPTIONS(WAIT, TIMEOUT), cmd_volume_forget, 1, NO_LIMIT, false},
+	 OPTIONS(DETACH, WAIT, TIMEOUT), cmd_volume_forget, 1, NO_LIMIT, false},
 	{"volume rm", "[OPTIONS] VOLUME...", "Remove volumes and delete their data on every node",
 	 OPTIONS({"force", 'f', NULL, "Ignore volumes that do not exist"},
 		 {"node", 0, "NODE", "Delete only this node's copy, which no task may be using"}),
@@ -1014,7 +1020,7 @@ const struct command cli_commands[] = {
 	 OPTIONS({"all", 'a', NULL, "Show every probe, including successful ones"}, FORMAT),
 	 cmd_net_check, 0, NO_LIMIT, false},
 	{"rebalance", "[OPTIONS] [SERVICE]", "Spread tasks evenly over the nodes again",
-	 OPTIONS({"dry-run", 0, NULL, "Only show which tasks would move"}, WAIT, TIMEOUT),
+	 OPTIONS({"dry-run", 0, NULL, "Only show which tasks would move"}, DETACH, WAIT, TIMEOUT),
 	 cmd_rebalance, 0, 1, false},
 	{"dashboard", "[OPTIONS]", "Serve a live view of the cluster to your browser",
 	 dashboard_options, cmd_dashboard, 0, 0, false},

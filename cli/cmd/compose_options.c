@@ -24,6 +24,10 @@
 		"stop-timeout", 't', "SECONDS",                                      \
 			"Time that a container gets to stop; also --timeout SECONDS" \
 	}
+#define WAIT_FOR_SERVICES                                                 \
+	{                                                                 \
+		"wait", 0, NULL, "Wait until the services run and answer" \
+	}
 #define WAIT_TIMEOUT                                                                          \
 	{                                                                                     \
 		"wait-timeout", 0, "SECONDS", "Stop waiting for the services after this time" \
@@ -299,7 +303,7 @@ const struct cli_option compose_restart_options[] = {
 	{"no-deps", 0, NULL,
 	 "Do not restart the services that ask to be restarted along with these"},
 	STOP_TIMEOUT,
-	WAIT,
+	WAIT_FOR_SERVICES,
 	WAIT_TIMEOUT,
 	{0},
 };
@@ -345,7 +349,7 @@ const struct cli_option compose_scale_options[] = {
 };
 
 const struct cli_option compose_start_options[] = {
-	WAIT,
+	WAIT_FOR_SERVICES,
 	WAIT_TIMEOUT,
 	{0},
 };

@@ -20,12 +20,6 @@
 	{                                                     \
 		"no-trunc", 0, NULL, "Do not truncate output" \
 	}
-/* See cli_wants_wait. */
-#define WAIT                                                                                 \
-	{                                                                                    \
-		"wait", 0, NULL,                                                             \
-			"Wait until the services run and answer (the default at a terminal)" \
-	}
 #define TIMEOUT                                                                        \
 	{                                                                              \
 		"timeout", 0, "DURATION", "Stop waiting after this time (default 10m)" \

@@ -1,15 +1,12 @@
 #include "cli/cmd/waits.h"
 
-#include "cli/client/dialect.h"
 #include "cli/deploy/wait_routes.h"
 
-#include <unistd.h>
-
-bool cli_wants_wait(const struct cli *cli)
+bool cli_is_detached(const struct cli *cli)
 {
-	if (cli_shared_value(cli, "wait") != NULL)
-		return cli_shared_flag(cli, "wait");
-	return dialect()->waits_at_terminal && isatty(STDOUT_FILENO);
+	bool declines_wait = cli_shared_value(cli, "wait") != NULL && !cli_shared_flag(cli, "wait");
+
+	return cli_shared_flag(cli, "detach") || declines_wait;
 }
 
 int cli_note_routes(struct cli *cli, struct sw_error *err)
