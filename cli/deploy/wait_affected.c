@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/wait.h"
+#include "proto/condition/held.h"
 #include "proto/local_data.h"
 #include "proto/service_state.h"
 
@@ -87,6 +88,8 @@ static bool slot_mounts_any(const Pb__Service *s, uint32_t slot, char *const *na
 /* A volume's name may depend on the slot. */
 static bool mounts_any(const Pb__Service *s, const void *names)
 {
+	if (service_is_held_by_cluster(s)) /* the user's next command is to start it */
+		return false;
 	if (service_is_global(s))
 		return slot_mounts_any(s, 0, names);
 	for (uint32_t slot = 1; slot <= s->spec->replicas; slot++)
@@ -140,7 +143,8 @@ static bool is_updated_for(const Pb__Service *s, const struct file_version *vers
 	bool is_idle_job = service_is_job(s) && (s->spec->schedule != NULL || s->stopped);
 	enum content content = content_in(s->spec, version);
 
-	if (s->removing || s->one_off || is_idle_job || content == CONTENT_NONE)
+	if (s->removing || s->one_off || is_idle_job || service_is_held_by_cluster(s) ||
+	    content == CONTENT_NONE)
 		return false;
 	return version->is_new || content == CONTENT_EARLIER ||
 	       content_in(s->prev_spec, version) == CONTENT_EARLIER;

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "proto/backup/cluster_pause.h"
+#include "proto/condition/held.h"
 #include "proto/condition/legacy.h"
 #include "proto/data/volume_group.h"
 
@@ -67,10 +68,8 @@ bool holds_block_service(struct service_view *v)
 
 	if (is_restoring || is_held_by_cluster(v)) {
 		stop_tasks(v);
-		v->blocked.text = sw_strdup(
-			is_restoring ? "its project's data is being restored"
-				     : "the restored cluster has not started its services "
-				       "yet (swarmctl status)");
+		v->blocked.text = sw_strdup(is_restoring ? "its project's data is being restored"
+							 : HELD_BY_CLUSTER_TEXT);
 		return true;
 	}
 	for (size_t i = 0; v->service->restarts_in_order && i < spec->n_depends_on; i++) {

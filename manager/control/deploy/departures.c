@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "proto/msg.h"
+#include "proto/node/node_fault.h"
 
 /* The search begins at the end, where a service's own ID is. */
 static void add_id(uint64_t **ids, size_t *n, uint64_t id)
@@ -20,7 +21,10 @@ void departures_add(Pb__Departures **d, const struct store *store, uint64_t serv
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;) {
-		if (t->node_id == 0)
+		const Pb__Node *n = store_node(store, t->node_id);
+
+		/* A node whose disk has failed answers, but can delete nothing until it is repaired. */
+		if (n == NULL || node_disk_fault(n->description) != NULL)
 			continue;
 		if (*d == NULL)
 			*d = msg_new(&pb__departures__descriptor);
