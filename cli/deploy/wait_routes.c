@@ -195,7 +195,8 @@ static bool fails(const struct check *c, const Pb__HttpListReply *list, const Pb
 
 static int look(struct check *c, uint64_t stack_id, struct sw_error *err)
 {
-	msg_free((ProtobufCMessage *)take_ptr(&c->list)); /* the call may fail, and leave it unset */
+	/* A call that fails leaves the pointer as it is. */
+	msg_free((ProtobufCMessage *)take_ptr(&c->list));
 	free(take_ptr(&c->failures));
 	c->n_failures = 0;
 	if (fetch_routes(c->waiting, stack_id, c->scope->service_id, &c->list, err) != 0)
