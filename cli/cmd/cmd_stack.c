@@ -95,7 +95,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	return wait_until_converged(cli_waiting(cli), c.deploy.reply->stack_id,
 				    0 /* all services */,
 				    /* rollback_requested */ false, err)
-		       ?: deploy_command_conclude(&c, err);
+		       ?: deploy_command_conclude(&c, err) ?: deploy_command_check_tags(&c, err);
 }
 
 int cmd_stack_plan(struct cli *cli, struct sw_error *err)

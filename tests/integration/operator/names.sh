@@ -91,11 +91,12 @@ check "nor suggested" output_matches '^Did you mean "shop_db" instead of "db"' e
 echo "== a guess replaces no data"
 check "the volume is backed up" output_matches "holds .*shop_data" laptop volume backup data
 check "outside the project, its full name is suggested" output_matches 'Did you mean .*"shop_data"' eval '(cd / && laptop volume restore data)'
-check "a script is told the full name" output_matches "needs the full name: shop_data" not laptop volume restore --yes data
+check "a script is told the full name" output_matches "write the full name: shop_data" not laptop volume restore --yes data
 check "a person is asked" at_terminal $'expect would act on shop_data\nexpect [y/N]\ntype y\\n\nexpect Restoring snapshot' volume restore --yes data
 check "a volume gets the short name" laptop volume create data
 check "which brings a warning" output_matches "for the project's, write shop_data" laptop volume inspect data
-check "and is meant by it" output_matches '^data$' laptop volume rm data
+check "a script is stopped at that name" exits_with 7 laptop volume rm data
+check "with a yes, it is meant" output_matches '^data$' laptop volume rm --yes data
 mkdir -p ../elsewhere/shop && echo '{services: {cms: {image: nginx}}, volumes: {data: {}}}' >../elsewhere/shop/compose.yaml
 check "another project in a folder of the same name gets none of this one's data" \
 	output_matches "belongs to another project" not env -C ../elsewhere/shop "$lab_script" laptop volume backup data
