@@ -395,7 +395,7 @@ static bool is_orphan(const struct store *store, const Pb__Service *s)
 		return false;
 	for (const Pb__StackGeneration *g;
 	     (g = store_next_generation(store, stack->id, &it)) != NULL;)
-		if (g->generation == stack->generation)
+		if (g->generation == stack->generation && g->spec != NULL)
 			return s->created_ms <= g->created_ms &&
 			       (stack_spec_find_service(g->spec, s->spec->name) == NULL ||
 				was_left_out_since(store, s, g));
