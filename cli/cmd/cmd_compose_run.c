@@ -138,7 +138,7 @@ static void make_own_copy(const Pb__StackApplyReply *plan, const char *kind, cha
 }
 
 /*
- * New content in a secret or config replaces every container that has it. A command such as
+ * New content in a secret or config reaches every container and route that has it. A command such as
  * `nginx -t` is to try that content before the services get it, so it is given a copy.
  */
 static int spare_running_services(struct run *r, Pb__StackSpec *stack, struct sw_error *err)
@@ -157,7 +157,7 @@ static int spare_running_services(struct run *r, Pb__StackSpec *stack, struct sw
 	request.spec = &files_only;
 	request.dry_run = true;
 	rc = request_send(r->cli->client, &request, &plan, err);
-	if (rc != 0 || plan_find(plan, PLAN_SERVICE, NULL, PLAN_UPDATE) == NULL)
+	if (rc != 0)
 		return rc;
 	for (size_t i = 0; i < stack->n_secrets; i++)
 		make_own_copy(plan, PLAN_SECRET, &stack->secrets[i]->name, c->secrets,

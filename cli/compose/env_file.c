@@ -89,12 +89,12 @@ static int parse_raw(struct env_reader *r, char *text, struct dotenv_position *e
 
 /* ---- the service's environment ---- */
 
-static void note_optional_file(struct env_reader *r, struct yaml_node *item, const char *file,
-			       bool exists)
+static void note_file(struct env_reader *r, struct yaml_node *item, const char *file,
+		      bool has_content)
 {
-	sw_autofree char *name = sw_asprintf(OPTIONAL_FILE_PREFIX "%s", file);
+	sw_autofree char *name = sw_asprintf(ENV_FILE_PREFIX "%s", file);
 
-	yaml_add_variable(r->loader->pool, item, name, exists);
+	yaml_add_variable(r->loader->pool, item, name, has_content);
 }
 
 static void read_env_file(struct env_reader *r, struct yaml_node *item,
@@ -120,8 +120,7 @@ static void read_env_file(struct env_reader *r, struct yaml_node *item,
 	r->scope = scope_of_yaml_node(r->loader, item);
 	absolute_path = scope_resolve_path(r->scope, file);
 	rc = loader_read_text(r->loader, absolute_path, ENV_FILE_BYTES_MAX, &text, &len, &err);
-	if (is_optional)
-		note_optional_file(r, item, file, /* exists */ rc != SW_ENOTFOUND);
+	note_file(r, item, file, /* has_content */ rc == 0 && text[strspn(text, " \t\r\n")] != 0);
 	if (rc == SW_ENOTFOUND && is_optional)
 		return;
 	if (rc == SW_ENOTFOUND && r->loader->options->compose_rules)

@@ -141,7 +141,7 @@ static void tell_of_newer_image(const struct deploy *d, const Pb__ServiceSpec *s
 				const Pb__ResolvedImage *answer)
 {
 	sw_autofree char *advice = deploy_rules(d)->is_deployed_by_up
-					   ? sw_asprintf("run \"swarmctl up --pull always %s\"",
+					   ? sw_asprintf("add \"--pull always %s\"",
 							 spec->name + strlen(d->project->name) + 1)
 					   : sw_strdup("add \"--resolve-image always\"");
 	sw_autofree char *text =

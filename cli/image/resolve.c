@@ -539,7 +539,7 @@ void resolve_warn_of_newer_images(const struct resolver *r, Pb__ServiceSpec *con
 			reporter_warn(r->out,
 				      "service %s keeps its image although a newer %s exists, "
 				      "because its pull_policy is "
-				      "\"missing\"; to get the newer one, use \"swarmctl up --pull "
+				      "\"missing\"; to get the newer one, add \"--pull "
 				      "always %s\"",
 				      specs[i]->name, tag,
 				      specs[i]->name + strlen(r->facts->stack_name) + 1);

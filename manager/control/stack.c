@@ -145,6 +145,17 @@ static bool is_for_one_off(const struct deployment *d)
 	return d->request->risk_terms != NULL && d->request->risk_terms->one_off != NULL;
 }
 
+/* What only a one-off task needs is no release. As a generation, it would be where a rollback leads. */
+static bool changes_release(const struct deployment *d)
+{
+	struct store_change change;
+
+	return d->old == NULL || !is_for_one_off(d) ||
+	       store_tx_next_change(d->tx, PB__KIND__KIND_SERVICE, &(struct store_iter){0},
+				    &change) ||
+	       changes_volume_policies(d->tx, d->spec, d->old);
+}
+
 /* Creates or updates the stack object itself, and saves the new generation. */
 static void put_stack(struct deployment *d)
 {
@@ -220,7 +231,8 @@ static void complete_changes(struct deployment *d)
 		reply->changed = true;
 	reply->generation = d->old != NULL ? d->old->generation : 1;
 	/* Without a new generation, the one that failed would stay the current one. */
-	if ((!is_for_one_off(d) && accept_rollbacks(d->tx, d->spec)) || reply->changed)
+	if ((!is_for_one_off(d) && accept_rollbacks(d->tx, d->spec)) ||
+	    (reply->changed && changes_release(d)))
 		put_stack(d);
 	if (!d->is_rollback)
 		service_action_start_selected(d);

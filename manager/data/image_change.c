@@ -91,12 +91,15 @@ static void check_major_version(struct data_review *r, const Pb__DataPlace *was,
 		return;
 	if (!review_copy_is_written(r, c))
 		return;
+	/* `service update --image` leaves the label with the file's line as it is. */
+	sw_autofree char *although = r->declared == NULL
+					     ? sw_strdup("")
+					     : sw_asprintf(", although its image is still \"%s\"",
+							   is_moved_tag ? line : was->written_line);
 	char *text =
-		sw_asprintf("service %s goes from version %.40s to %.40s, although its image is "
-			    "still \"%s\". Another major version may refuse its files, or "
-			    "convert them for good",
-			    next->spec->name, old_image->version, image->version,
-			    is_moved_tag ? line : was->written_line);
+		sw_asprintf("service %s goes from version %.40s to %.40s%s. Another major version "
+			    "may refuse its files, or convert them for good",
+			    next->spec->name, old_image->version, image->version, although);
 	char *advice = is_moved_tag
 			       ? sw_asprintf("to stay with version %.40s, write \"image: %s\"",
 					     old_image->version, was->image)

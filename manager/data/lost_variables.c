@@ -143,7 +143,7 @@ static void note_loss(struct comparison *c, const char *service, const char *nam
 		sw_strmap_set(&c->lost, service, sw_strv_add(names, name));
 }
 
-/* An optional file may only have overridden values, and then nothing is emptied without it. */
+/* A file may only have overridden values, and then nothing is emptied without it. */
 static void note_values_of_file(struct comparison *c, const struct service_change *change)
 {
 	const Pb__ContainerSpec *old = change->old->spec->task->container;
@@ -168,7 +168,7 @@ static void judge_empty_use(const struct data_review *r, struct comparison *c, c
 	bool had_value = sw_strmap_has(&c->before.filled, key);
 	bool has_record = sw_strmap_has(&c->before.services, use.service);
 
-	if (sw_skip_prefix(use.name, OPTIONAL_FILE_PREFIX) != NULL) {
+	if (sw_skip_prefix(use.name, ENV_FILE_PREFIX) != NULL) {
 		if (change.old != NULL && (had_value || !has_record))
 			note_values_of_file(c, &change);
 		return;

@@ -177,13 +177,14 @@ static char **list_next_files(const struct data_review *r, const Pb__Stack *old,
 			      char *const *forgotten, bool has_changed)
 {
 	const Pb__RiskTerms *t = r->terms;
-	bool is_partial = (t != NULL && t->one_off != NULL) || leaves_out_deployed_service(r);
+	bool is_one_off = t != NULL && t->one_off != NULL;
+	bool is_partial = is_one_off || leaves_out_deployed_service(r);
 	bool names_files = t != NULL && t->n_files > 0;
 	char **files = NULL;
 
 	if (old != NULL && (is_partial || !names_files))
-		files = add_files(files, old->files, old->n_files, forgotten);
-	if (names_files && (files == NULL || (has_changed && t->one_off == NULL)))
+		files = add_files(files, old->files, old->n_files, is_one_off ? NULL : forgotten);
+	if (names_files && (files == NULL || (has_changed && !is_one_off)))
 		files = add_files(files, t->files, t->n_files, NULL);
 	return files;
 }

@@ -71,6 +71,35 @@ unsigned lost_guards_of_rule(const Pb__HttpRule *old, Pb__HttpSite *const *sites
 	return find_lost_kinds(old, guards_of_rule(old), sites, n_sites);
 }
 
+/* ---- guarded addresses that are not served ---- */
+
+enum { REMOVED_GUARDS_MAX = 200 };
+
+static bool is_remembered(const Pb__Project *record, const Pb__HttpRule *rule)
+{
+	for (size_t i = 0; i < record->n_removed_guards; i++) {
+		const Pb__GuardedAddress *a = record->removed_guards[i];
+
+		if (sw_streq(a->host, rule->host) && sw_streq(a->path, rule->path))
+			return true;
+	}
+	return false;
+}
+
+static void remember_rule(Pb__Project *record, const Pb__HttpRule *rule)
+{
+	if (guards_of_rule(rule) == 0 || is_remembered(record, rule) ||
+	    record->n_removed_guards == REMOVED_GUARDS_MAX)
+		return;
+	Pb__GuardedAddress *a = msg_new(&pb__guarded_address__descriptor);
+
+	msg_set_str(&a->host, rule->host);
+	msg_set_str(&a->path, rule->path);
+	a->match = rule->match;
+	a->kinds = guards_of_rule(rule);
+	msg_add(&record->removed_guards, &record->n_removed_guards, a);
+}
+
 /* ---- a transaction ---- */
 
 static bool has_guard(const Pb__HttpSite *site)
@@ -104,7 +133,27 @@ static Pb__HttpView *make_changed_sites(struct site_context *context)
 	return changed;
 }
 
-void lost_guards_find(const struct store_tx *tx,
+static bool is_refused(const Pb__HttpRule *old, Pb__HttpSite *const *sites, size_t n_sites)
+{
+	const Pb__HttpRule *heir = lost_guards_find_heir(old, old->secure, sites, n_sites);
+
+	return heir != NULL && heir->action == PB__HTTP_ACTION__ACTION_REFUSE;
+}
+
+/* A route whose middleware is gone is closed. The deploy that then drops its name would open it. */
+static void remember_closed(struct store_tx *tx, const struct lost_guard *lost, const char *project)
+{
+	const Pb__Stack *stack = store_stack(store_tx_get_store(tx), lost->service->stack_id);
+	const Pb__Project *record =
+		stack != NULL && project != NULL && sw_streq(stack->name, project)
+			? store_tx_find_by_name(tx, PB__KIND__KIND_PROJECT, stack->name)
+			: NULL;
+
+	if (record != NULL)
+		remember_rule(store_tx_edit(tx, PB__KIND__KIND_PROJECT, record->id), lost->rule);
+}
+
+void lost_guards_find(struct store_tx *tx, const char *project,
 		      void (*visit)(void *arg, const struct lost_guard *), void *arg)
 {
 	const struct store *store = store_tx_get_store(tx);
@@ -127,14 +176,15 @@ void lost_guards_find(const struct store_tx *tx,
 		lost.is_side_effect = !store_tx_changes_object(tx, PB__KIND__KIND_SERVICE, o->id);
 		sw_automsg Pb__HttpSite *own =
 			lost.is_side_effect ? site_new(&context, lost.service->spec) : NULL;
+		Pb__HttpSite *const *after = own != NULL ? &own : changed->sites;
+		size_t n_after = own != NULL ? 1 : changed->n_sites;
 
 		for (size_t i = 0; i < before->n_rules; i++) {
 			lost.rule = before->rules[i];
-			unsigned kinds = own != NULL
-						 ? lost_guards_of_rule(lost.rule, &own, 1)
-						 : lost_guards_of_rule(lost.rule, changed->sites,
-								       changed->n_sites);
+			unsigned kinds = lost_guards_of_rule(lost.rule, after, n_after);
 
+			if (guards_of_rule(lost.rule) != 0 && is_refused(lost.rule, after, n_after))
+				remember_closed(tx, &lost, project);
 			lost.guard = guards_name(kinds);
 			lost.is_open = kinds == guards_of_rule(lost.rule);
 			if (kinds != 0)
@@ -143,37 +193,12 @@ void lost_guards_find(const struct store_tx *tx,
 	}
 }
 
-/* ---- after the removal of a stack ---- */
-
-enum { REMOVED_GUARDS_MAX = 200 };
-
-static bool is_remembered(const Pb__Project *record, const Pb__HttpRule *rule)
-{
-	for (size_t i = 0; i < record->n_removed_guards; i++) {
-		const Pb__GuardedAddress *a = record->removed_guards[i];
-
-		if (sw_streq(a->host, rule->host) && sw_streq(a->path, rule->path))
-			return true;
-	}
-	return false;
-}
+/* ---- addresses that are served again ---- */
 
 void lost_guards_remember(Pb__Project *record, const Pb__HttpSite *site)
 {
-	for (size_t i = 0; site != NULL && i < site->n_rules; i++) {
-		const Pb__HttpRule *rule = site->rules[i];
-
-		if (guards_of_rule(rule) == 0 || is_remembered(record, rule) ||
-		    record->n_removed_guards == REMOVED_GUARDS_MAX)
-			continue;
-		Pb__GuardedAddress *a = msg_new(&pb__guarded_address__descriptor);
-
-		msg_set_str(&a->host, rule->host);
-		msg_set_str(&a->path, rule->path);
-		a->match = rule->match;
-		a->kinds = guards_of_rule(rule);
-		msg_add(&record->removed_guards, &record->n_removed_guards, a);
-	}
+	for (size_t i = 0; site != NULL && i < site->n_rules; i++)
+		remember_rule(record, site->rules[i]);
 }
 
 /* The rule borrows from the address. */

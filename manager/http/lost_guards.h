@@ -24,8 +24,11 @@ struct lost_guard {
 	bool is_open;               /* no guard is left */
 	bool is_side_effect;        /* the service itself does not change */
 };
-/** Calls `visit` before it returns. A route with a rule for each scheme is visited twice. */
-void lost_guards_find(const struct store_tx *tx,
+/**
+ * Calls `visit` before it returns. A route with a rule for each scheme is visited twice. Guarded
+ * addresses of `project` that the transaction closes are added to its record.
+ */
+void lost_guards_find(struct store_tx *tx, const char *project,
 		      void (*visit)(void *arg, const struct lost_guard *), void *arg);
 
 /** Adds the guarded addresses of a site that is being removed to its project's record. `site` may be NULL. */

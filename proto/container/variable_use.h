@@ -9,8 +9,8 @@
 #define SETTING_OF_LABEL    "labels."
 #define SETTING_COMMAND     "command" /* stands for the entrypoint too */
 #define SETTING_IMAGE       "image"
-/** An optional env file counts as a variable with this prefix, which is filled if the file exists. */
-#define OPTIONAL_FILE_PREFIX "env_file:"
+/** An env file counts as a variable with this prefix, which is filled unless the file is missing or blank. */
+#define ENV_FILE_PREFIX "env_file:"
 
 struct variable_use {
 	char *service; /* its full name */

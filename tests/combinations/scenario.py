@@ -216,7 +216,9 @@ class Scenario:
 
     def up(self, checkout):
         status, text = self.lab.run("laptop", "up", "-d", cwd=checkout, meanwhile=self.attend, may_fail=True)
-        if status == 7 and not self.has_standby and "lost-protection: this ends the standby" in text:
+        ends_standby = not self.has_standby and "lost-protection: this ends the standby" in text
+        renews_anonymous = not self.is_deployed and "starts empty at /anonymous" in text  # as Compose does after `down`
+        if status == 7 and (ends_standby or renews_anonymous):
             status, text = self.lab.run("laptop", "up", "-d", "--yes", cwd=checkout, meanwhile=self.attend, may_fail=True)
         # To adopt the copy of a host path changes the service, which ends the wait of this deploy.
         if status != 0 and not ("another command has changed" in text and "volume adopt" in self.steps[-1]):

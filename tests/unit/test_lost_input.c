@@ -166,6 +166,7 @@ static void a_variable_that_empties_nothing_is_no_risk(void **state)
 static void an_env_file_may_empty_a_value_too(void **state)
 {
 	const char *optional = DB_WITH("env_file: [{path: app.env, required: false}]");
+	const char *required = DB_WITH("env_file: app.env");
 	const char *overriding =
 		DB_WITH("env_file: [{path: app.env, required: false}], environment: [PW=1]");
 
@@ -174,6 +175,8 @@ static void an_env_file_may_empty_a_value_too(void **state)
 	assert_has(PLAN(optional, "", "PW=\nA=1"), "lost-variable: PW had a value");
 	assert_passes(PLAN(optional, "", "A=1"));
 	assert_has(DEPLOY(optional), "lost-variable: A and PW had values");
+	DEPLOY(required, "", "PW=x");
+	assert_has(PLAN(required, "", "\n"), "lost-variable: PW had a value");
 	DEPLOY(overriding, "", "PW=x");
 	assert_passes(DEPLOY(overriding));
 }
@@ -280,6 +283,19 @@ static void the_file_of_a_one_off_task_is_not_missed(void **state)
 	assert_no_risk(plan(FORGOTTEN, WEB("A=1") DB("va")));
 }
 
+static void a_yes_to_a_one_off_task_changes_no_files(void **state)
+{
+	(void)state;
+	apply("files: \"prod.yaml\"", WEB("A=0"));
+	assert_has(deploy_with("",
+			       FORGOTTEN
+			       "one_off { name: shop_tool task { container { image: app } } }",
+			       "shop", WEB("A=0") DB("va")),
+		   "missing-file");
+	assert_no_risk(
+		plan("files: \"prod.yaml\" present_files: \"compose.yaml\"", WEB("A=1") DB("va")));
+}
+
 /* ---- a renamed folder ---- */
 
 static void a_second_stack_beside_the_former_one_is_a_risk(void **state)
@@ -315,6 +331,7 @@ int main(void)
 		CASE(a_yes_to_a_partial_deploy_is_not_asked_again),
 		CASE(two_files_with_different_services_may_take_turns),
 		CASE(the_file_of_a_one_off_task_is_not_missed),
+		CASE(a_yes_to_a_one_off_task_changes_no_files),
 		CASE(a_second_stack_beside_the_former_one_is_a_risk),
 	};
 

@@ -257,7 +257,7 @@ static void a_newer_image_is_named_only_if_the_answer_comes_soon(void **state)
 	assert_string_equal(
 		last_warning,
 		"service shop_web keeps its image although a newer app:1 exists, because its "
-		"pull_policy is \"missing\"; to get the newer one, use \"swarmctl up --pull always "
+		"pull_policy is \"missing\"; to get the newer one, add \"--pull always "
 		"web\"");
 	assert_string_equal(s->spec->task->container->image, "app:1@" DIGEST1);
 }

@@ -50,6 +50,6 @@ static void review_on_lost_guard(void *arg, const struct lost_guard *lost)
 
 void route_risks_add(struct data_review *r)
 {
-	lost_guards_find(r->tx, review_on_lost_guard, r);
+	lost_guards_find(r->tx, r->stack, review_on_lost_guard, r);
 	lost_guards_find_returning(r->tx, r->stack, review_on_lost_guard, r);
 }

@@ -111,7 +111,8 @@ check "it writes" write f
 check "the state is saved" within 60 state_is_saved
 check "the project goes down" laptop down
 check "and up" up RELEASE=3
-check "the release comes from the target" output_matches "the release of that time, from a backup target" undo "$deploy"
+check "the undo succeeds" undo "$deploy"
+check "the release comes from the target" grep -q "the release of that time, from a backup target" <<<"$(<"$work_dir/out")"
 check "with its data" output_is "1 second a,b,e" state
 kept=$(last_entry)
 

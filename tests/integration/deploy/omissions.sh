@@ -85,6 +85,34 @@ check "with the earlier release" variable_is RELEASE guarded
 check "the new password works" within 20 output_is 200 status_of -u ann:second
 check "and the old one does not" output_is 401 status_of -u ann:first
 
+echo "== a one-off command"
+echo dev:dev >users
+RELEASE=guarded check "it runs beside an edited password" laptop compose "${guarded[@]}" run --rm -T web true
+check "which production does not get" throughout 2 output_is 401 status_of -u dev:dev
+echo ann:second >users
+
+echo "== a guard that is deleted in two steps"
+check "labels are read" ctl n1 update --http-labels on
+mkdir ../wiki && cat >../wiki/compose.yaml <<'YML'
+services:
+  web:
+    image: busybox
+    stop_signal: KILL
+    command: httpd -f
+    labels:
+      traefik.enable: true
+      traefik.http.routers.wiki.rule: Host(`wiki.test`)
+      traefik.http.services.wiki.loadbalancer.server.port: 80
+      traefik.http.routers.wiki.middlewares: office
+      traefik.http.middlewares.office.ipallowlist.sourcerange: 10.0.0.0/8
+YML
+wiki_up() { (cd ../wiki && laptop up -d); }
+check "it is deployed" wiki_up
+sed -i /sourcerange/d ../wiki/compose.yaml
+check "without its middleware, the route is closed" output_matches "router wiki is not served" wiki_up
+sed -i /middlewares/d ../wiki/compose.yaml
+check "and it does not open without a yes" stops_for "lost-guard: wiki.test" wiki_up
+
 echo "== down, and then up"
 check "the project is taken down" laptop down "${guarded[@]}"
 check "a forgotten file stops the next up" stops_for "missing-file: .*guard.yaml" laptop up -d

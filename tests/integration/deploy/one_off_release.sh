@@ -22,6 +22,7 @@ services:
     <<: *idle
     build: image
     image: shop-app
+    secrets: [token]
     volumes: ["./site:/site", "./conf:/conf:ro"]
     depends_on: {db: {condition: service_started}, migrate: {condition: service_completed_successfully}${2:-}}
   ${2:+$draft}
@@ -29,6 +30,7 @@ services:
   whole: {<<: *idle, image: busybox, volumes: [".:/all"], profiles: [tools]}
 networks: {default: {labels: {is_draft: "${2:+yes}"}}}
 volumes: {data: }
+secrets: {token: {file: token}}
 YML
 }
 run() { laptop compose run --rm -T "$@" </dev/null; }
@@ -42,6 +44,7 @@ describe_production() {
 is_untouched() { output_is "$production" describe_production; }
 
 start_lab 1 1
+echo old >token
 write_project 0
 check "a release is deployed" laptop up -d
 write_project 1
@@ -61,6 +64,12 @@ check "the next run has the release again" sees "1 1 1" web
 check "so has a service that is not deployed" output_is "1 1" eval "run tool cat /version /inner/page 2>/dev/null | xargs"
 check "a mount around production's files is refused" output_matches 'would change \./site' not run whole true
 check "none of that has touched production" is_untouched
+
+echo "== an edited secret"
+echo new >token
+check "the command gets it" output_is new eval "run web cat /run/secrets/token 2>/dev/null"
+check "it makes no generation, which a rollback would return to" is_untouched
+echo old >token
 
 echo "== a stopped dependency"
 check "it is stopped" laptop compose stop db

@@ -59,7 +59,7 @@ check "and a project" up
 
 echo "== all tags move"
 check "newer images are published" publish_all 2
-check "up names the database" output_matches 'shop_db keeps its image.*swarmctl up --pull always db' up
+check "up names the database" output_matches 'shop_db keeps its image.*add "--pull always db"' up
 check "which alone stays: its data is written, and web is no database" runs "1 2 2"
 check "the next deploy does not say so again" output_lacks "keeps its image" up
 check "the project is taken down" laptop down

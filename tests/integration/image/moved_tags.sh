@@ -35,7 +35,7 @@ write_project "$image"
 check "the first version is published" publish 1
 check "and deployed" up
 check "the second is published" publish 2
-check "up names the newer image" output_matches 'swarmctl up --pull always web' up
+check "up names the newer image" output_matches 'add "--pull always web"' up
 check "and leaves it alone" runs 1
 check "--pull always gets it" up --pull always
 check "so it runs" runs 2
