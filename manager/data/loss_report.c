@@ -24,7 +24,8 @@ static char *describe(const struct data_review *r, const struct loss *l)
 	if (l->replacement == NULL)
 		return sw_asprintf("service %s has no volume at %s, but %s are in \"%s\" on %s",
 				   l->heir, l->target, whose, from, node);
-	const char *outcome = l->is_older                                 ? "gets other files"
+	bool has_files = l->is_older || (l->place->is_part && l->to != NULL && *l->to == '/');
+	const char *outcome = has_files                                   ? "gets other files"
 			      : l->to != NULL && !tie_is_host_path(l->to) ? "starts empty"
 									  : "loses its files";
 
