@@ -108,7 +108,14 @@ char **same_images_list(const struct store *store, const Pb__ResolveReply *answe
 	     answer->n_manifests > 0 && (image = next_image(store, &it)) != NULL;) {
 		if (!is_listed(image, answer))
 			continue;
-		digests = add_if_same(digests, store, image->digest, answer);
+		/* The checks read every service, which a tag that has not moved must not cost. */
+		bool is_current = sw_streq(image->digest, answer->digest) ||
+				  is_from_index(image, answer->digest);
+
+		if (!is_current)
+			digests = add_if_same(digests, store, image->digest, answer);
+		else if (!sw_strv_has(digests, image->digest))
+			digests = sw_strv_add(digests, image->digest);
 		for (size_t i = 0; i < image->n_index_digests; i++)
 			if (!sw_streq(image->index_digests[i], answer->digest))
 				digests = add_if_same(digests, store, image->index_digests[i],

@@ -55,15 +55,19 @@ class Project:
 
 class Swarm(Project):
     program = "swarmctl"
+    was_removed = False  # its anonymous volumes then start empty, as in Docker, but only with a yes
 
     def is_valid(self):
         return self.run("swarmctl", "stack", "plan", "-c", self.file, self.name).returncode == 0
 
     def up(self):
-        self.must("swarmctl", "stack", "deploy", "--timeout", f"{TIME_LIMIT_S - 10}s", "-c", self.file, self.name)
+        consent = ["--yes"] if self.was_removed else []
+        self.must("swarmctl", "stack", "deploy", *consent, "--timeout", f"{TIME_LIMIT_S - 10}s", "-c", self.file, self.name)
+        self.was_removed = False
 
     def down(self):
         self.must("swarmctl", "stack", "rm", self.name)
+        self.was_removed = True
 
     def container(self, service):
         return f"{self.name}_{service}"
