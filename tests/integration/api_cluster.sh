@@ -188,7 +188,7 @@ web_task_ids() { sorted docker_cli service ps -q s2_web; }
 old_tasks=$(web_task_ids)
 sed 's/command: sleep 100000/command: sleep 200000\n    shm_size: 32m/' "$work_dir/stack.yml" >"$work_dir/changed.yml"
 sleep_time_and_shm_size() { service_field s2_data '.Spec.TaskTemplate.ContainerSpec | [.Args[1], .ShmSize]'; }
-check "swarmctl changes one service" ctl n1 stack deploy -c "$work_dir/changed.yml" s2
+check "swarmctl changes one service" ctl n1 stack deploy --yes -c "$work_dir/changed.yml" s2
 check "its command and shm_size have changed" output_is '["200000",33554432]' sleep_time_and_shm_size
 check "docker deploys the original file again" docker_cli stack deploy -c "$work_dir/stack.yml" s2
 check "the command is reverted, but shm_size is kept, because Docker's API can't express it" \
