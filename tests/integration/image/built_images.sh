@@ -84,7 +84,7 @@ unset IMAGE
 echo "== a removed image stays removed"
 echo old >version
 check "an image is built with an argument" laptop compose build --build-arg NOTE=1
-check "a deploy uses it" output_matches "Using the existing image" up new
+check "a deploy uses it" output_matches "Using the existing image" up new --yes # IMAGE is empty again
 check "down removes it" output_matches "Removed image shop-web" laptop down --rmi local
 check "from every node" output_is "" holders shop-web
 check "the next deploy builds" up new

@@ -94,7 +94,7 @@ check "and does not say that the stack matches" output_lacks "matches" cat ../sa
 EDIT=1 check "--pull missing succeeds" up --pull missing
 rm ../outage
 check "the managers lose their route to it" on_node n1 ip route add unreachable 192.168.77.250
-check "as in an air gap, a deploy succeeds" up
+EDIT=1 check "as in an air gap, a deploy succeeds" up
 check "the route returns" on_node n1 ip route del unreachable 192.168.77.250
 
 echo "== the tag of a pulled image is removed"

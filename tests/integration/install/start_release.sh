@@ -60,7 +60,7 @@ check "a commit has no tag" output_matches "is no release, since it has no tag. 
 in_clone tag unpublished
 check "a tag has no files" output_matches "because no release was found at $site/owner/swarm/releases/download/unpublished .*404" not start_n1
 in_clone checkout -q v1
-check "a place that was named is asked about" output_matches "Build Swarm on root@n1 instead\?.*nothing was changed" not start --release typo root@n1
+check "a place that was named is asked about" output_matches "Build Swarm on root@n1 instead\?" exits_with 7 start --release typo root@n1
 echo >>"my clone/debian/changelog"
 check "the clone has changes" output_matches "because this clone has uncommitted changes" not start_n1
 in_clone checkout -q .
