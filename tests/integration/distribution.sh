@@ -15,7 +15,8 @@ image_id_on() { # NODE IMAGE
 	ctl "$1" image ls --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}}' |
 		awk -v name="$2" '$1 ~ name { print $2; exit }'
 }
-remove_image() { ctl "$1" image rm "$2" >/dev/null 2>&1; ctl "$1" image prune -a --build-cache >/dev/null 2>&1; } # NODE IMAGE
+# `image rm` on a manager would remove the tag from the whole cluster.
+remove_image() { ctl "$1" image prune -a --build-cache >/dev/null 2>&1; } # NODE
 lacks_image() { ! ctl "$1" image ls --format '{{.Repository}}' | grep -q "$2"; } # NODE IMAGE
 
 mkdir -p "$work_dir/ctx" "$work_dir/root"
@@ -53,7 +54,7 @@ partial_download_exceeds() { [ "$(partial_download_size)" -gt "$1" ]; }
 # start_slow_pull FAULT: starts a pull on n3, stores its PID in $pull_pid, and waits until 4 MB have arrived.
 # FAULT describes what the test will do next, and is used only in the check's title.
 start_slow_pull() {
-	remove_image n3 shop/app:1
+	remove_image n3
 	within 10 lacks_image n3 shop/app
 	bytes_before=$(bytes_received)
 	ctl n3 image pull shop/app:1 >"$work_dir/client" 2>&1 &
@@ -67,7 +68,7 @@ layer_was_sent_once() { # succeeds if n3's traffic since start_slow_pull amounts
 }
 n3_disconnected_from_n2() { output_is "" on_node n3 ss -tnH state established dst 192.168.77.2 dport = :2378; }
 layer_is_intact() { cmp "$work_dir/root/noise" "$(image_dir n3)"/l/*/noise; }
-remove_image n1 loaded:1; remove_image n1 shop/app:1; remove_image n3 loaded:1
+remove_image n1; remove_image n3
 on_node n2 tc qdisc add dev eth0 root tbf rate 8mbit burst 64kb latency 50ms
 
 start_slow_pull "the receiver is killed"
@@ -96,13 +97,13 @@ on_node n2 tc qdisc del dev eth0 root
 check "n1 pulls the image again" ctl n1 image pull shop/app:1
 
 echo "== a node that serves corrupt data"
-remove_image n3 shop/app:1; remove_image n3 loaded:1
+remove_image n3
 check "the image is removed from n3" within 10 lacks_image n3 shop/app
 for f in "$(image_dir n2)"/l/*/noise; do printf 'corrupted' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
 check "n2's copy is corrupt, so n3 gets the image from n1" within 10 ctl n3 image pull shop/app:1
 check "the received image has the right ID" test "$(image_id_on n3 shop/app)" = "$image_id"
 check "the received image has the right content" sh -c "cmp $work_dir/root/noise $(image_dir n3)/l/*/noise"
-remove_image n1 shop/app:1; remove_image n1 loaded:1; remove_image n3 shop/app:1
+remove_image n1; remove_image n3
 within 10 lacks_image n1 shop/app
 check "the pull fails if no node has a good copy" \
 	output_matches 'damaged|no layer|no node|not found|answered' ctl n3 image pull shop/app:1
@@ -127,7 +128,7 @@ check "both nodes have the same image ID" test "$(image_id_on n3 team/app)" = "$
 
 echo "== kill -9 during pulls"
 for i in $(seq "${KILLS:-3}"); do
-	remove_image n3 "$registry/team/app:1"
+	remove_image n3
 	ctl n3 image pull "$registry/team/app:1" >/dev/null 2>&1 &
 	pull_pid=$!
 	sleep "0.$((RANDOM % 3))$((RANDOM % 10))" # kill the agent at a random moment
