@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "manager/control/internal.h"
 #include "proto/cluster.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <setjmp.h>
@@ -52,6 +53,7 @@ static inline struct world *world_new(void)
 	tx = store_tx_new(w->store, w->now_ms);
 	pb__cluster__init(cluster);
 	cluster->id = 1;
+	cluster->format_version = newest_supported_format;
 	cluster_set_defaults(cluster);
 	cluster->subnet_size = CLUSTER_DEFAULT_SUBNET_SIZE;
 	msg_add_str(&cluster->address_pools, &cluster->n_address_pools, "10.0.0.0/8");

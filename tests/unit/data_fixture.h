@@ -47,7 +47,6 @@ static inline void set_format(uint32_t format)
 	store_tx_free(tx);
 }
 
-/* The cluster is at format 0.4, as it is for a day after an upgrade from that release. */
 static inline int set_up(void **state)
 {
 	struct store_tx *tx;
@@ -59,14 +58,13 @@ static inline int set_up(void **state)
 		sw_autofree char *text = sw_asprintf(
 			"id: %d state: NODE_READY spec { } description { hostname: \"n%d\" "
 			"format_version: %u }",
-			i, i, FORMAT_VERSION(0, 4));
+			i, i, newest_supported_format);
 
 		store_tx_create(tx, PB__KIND__KIND_NODE,
 				msg_text_read(&pb__node__descriptor, text));
 	}
 	commit(w, tx);
 	store_tx_free(tx);
-	set_format(FORMAT_VERSION(0, 4));
 	leader_begin_term(w->control.env.leader, w->now_ms);
 	return 0;
 }

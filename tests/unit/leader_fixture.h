@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "manager/leader/leader.h"
 #include "proto/cluster.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -86,6 +87,7 @@ static inline struct world *world_new(void)
 	tx = store_tx_new(w->store, wall_ms(w));
 	pb__cluster__init(c);
 	c->id = 1;
+	c->format_version = newest_supported_format;
 	cluster_set_defaults(c);
 	msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);

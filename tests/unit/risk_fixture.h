@@ -23,13 +23,6 @@
 
 static Pb__StackApplyReply *last;
 
-static inline int set_up_current(void **state)
-{
-	set_up_with_past(state);
-	set_format(FORMAT_VERSION(0, 5));
-	return 0;
-}
-
 static inline int tear_down_all(void **state)
 {
 	msg_free((ProtobufCMessage *)take_ptr(&last));

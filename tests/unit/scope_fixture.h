@@ -4,7 +4,6 @@
 #include "base/str.h"
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/scope/gifts.h"
-#include "proto/format_version.h"
 #include "proto/methods.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
@@ -176,8 +175,7 @@ static inline struct world *world_with_neighbor(void)
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
-	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1),
-		      "format_version: 4 ca_key: key");
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "ca_key: key");
 	commit(w, tx);
 	store_tx_free(tx);
 	put_object(w, PB__KIND__KIND_OPERATOR, "id: ci name: ci projects: shop");

@@ -199,7 +199,7 @@ static void no_node_is_asked_about_a_container_that_stays(void **state)
 
 int main(void)
 {
-#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_current, tear_down_all)
+#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_with_past, tear_down_all)
 	const struct CMUnitTest tests[] = {
 		CASE(a_caller_that_asks_for_no_facts_needs_a_yes_too),
 		CASE(scaling_a_database_needs_a_yes),

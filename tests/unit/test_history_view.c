@@ -7,7 +7,7 @@
 #define UNDO              "swarmctl stack undo shop "
 #define PIECE(name, kept) " pieces { name: " name " node_id: 1 kept: \"" kept "\" } "
 
-static int set_up_current(void **state)
+static int set_up_with_past(void **state)
 {
 	set_up(state);
 	set_format(newest_supported_format);
@@ -171,7 +171,7 @@ static void data_outside_projects_is_adopted_instead(void **state)
 			    "restored db | swarmctl volume adopt db n1 --from db.kept-2 | \n");
 }
 
-#define CURRENT(name) cmocka_unit_test_setup_teardown(name, set_up_current, tear_down)
+#define CURRENT(name) cmocka_unit_test_setup_teardown(name, set_up_with_past, tear_down)
 
 int main(void)
 {

@@ -25,7 +25,7 @@
 
 enum { TARGET_ID = 7, STATE_MS = 500000, MINUTE_MS = 60000 };
 
-static int set_up_current(void **state)
+static int set_up_with_past(void **state)
 {
 	set_up(state);
 	set_format(FORMAT_VERSION(0, 5));
@@ -390,7 +390,7 @@ static void a_standby_on_a_dead_node_is_not_offered(void **state)
 		alerts(), "is out of reach, and so is its standby: swarmctl stack restore shop\n");
 }
 
-#define RESTORE_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_current, tear_down)
+#define RESTORE_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_with_past, tear_down)
 
 int main(void)
 {

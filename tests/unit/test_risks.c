@@ -410,7 +410,7 @@ static void a_standby_goes_on_for_a_mount_that_the_files_do_not_decide(void **st
 	assert_true(db()->mounts[0]->is_inherited);
 }
 
-#define RISK_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_current, tear_down_all)
+#define RISK_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_with_past, tear_down_all)
 
 int main(void)
 {
