@@ -659,10 +659,7 @@ static void join_on_poll(struct sw_timer *t)
 		sw_timer_set(t, POLL_INTERVAL_MS);
 }
 
-/*
- * If the call itself fails, the join goes on: the manager may be of an earlier release, and the
- * next call reports any other trouble.
- */
+/* If the call itself fails, the join goes on, and the next call reports the trouble. */
 static void join_on_call_back(const ProtobufCMessage *reply, const struct sw_error *status,
 			      void *arg)
 {

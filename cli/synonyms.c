@@ -8,7 +8,7 @@
 #define DOCKER_CLI "docker -H unix:///run/swarm/docker.sock"
 
 /*
- * Other names for our commands: Docker's, and those of earlier releases. The first matching row
+ * Docker's names for our commands. The first matching row
  * applies. An empty `our_name` drops the matched words, so "container logs" becomes "logs".
  * "container prune" and "container update" must keep their first word, so they have their own rows.
  */
@@ -43,7 +43,6 @@ static const struct {
 	{"tag", "image tag"},
 	{"stats", "top"},
 	{"--version", "version"},
-	{"operator issue", "operator create"},
 };
 
 /* Synonyms for the second word of a command. Each row is {Docker's word, our word}. */
@@ -57,13 +56,10 @@ static const struct {
 	const char *command, *former_name, *name;
 } renamed_options[] = {
 	{NULL, "plan", "dry-run"},
-	{"cluster recover", "look", "dry-run"},
 	{"compose exec", "no-TTY", "no-tty"},
 	{"compose restart", "timeout", "stop-timeout"},
 	{"compose run", "no-TTY", "no-tty"},
 	{"compose stop", "timeout", "stop-timeout"},
-	{"operator create", "look", "read-only"},
-	{"update", "level", "data-format-upgrade"},
 	{"compose run", "volumes", "volume"},
 	{"compose run", "labels", "label"},
 	{"compose down", "volume", "volumes"},

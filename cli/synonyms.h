@@ -1,5 +1,5 @@
 /**
- * Translates Docker's command names, and names from earlier releases, to swarmctl's current names.
+ * Translates Docker's command names to swarmctl's.
  * Also suggests alternatives to commands that swarmctl lacks.
  */
 #pragma once

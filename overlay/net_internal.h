@@ -62,7 +62,6 @@ struct sandbox {
 	bool is_standalone, on_default_bridge; /* as in net_sandbox_spec */
 	bool may_have_stale_links;             /* its networks have changed */
 	bool update_is_in_batch;               /* the batch in progress answers `on_created` */
-	bool may_have_balancer; /* it may hold load-balancing rules from release 0.1 */
 	/* the kernel's count of nftables changes, as of our last update; 0 = unknown */
 	uint32_t nft_generation;
 	size_t n_networks;

@@ -417,7 +417,6 @@ const char *net_sandbox_adopt(struct host_networking *net, const struct net_sand
 			network->is_leftover = false;
 	}
 	sandbox_restore_route(net, sandbox);
-	sandbox->may_have_balancer = sandbox->n_networks > 0;
 	sandbox->state = SANDBOX_READY;
 	sandbox->dirty = true;
 	gate_update_task(net, sandbox->task_id);
@@ -525,7 +524,6 @@ void batch_add_sandbox(const struct host_networking *net, const struct sandbox *
 				      .path = sw_strdup(sandbox->path),
 				      .is_new = sandbox->state == SANDBOX_CREATING,
 				      .nft_generation = sandbox->nft_generation,
-				      .should_retire_balancer = sandbox->may_have_balancer,
 				      .needs_resolver = sandbox->resolver == NULL};
 	/* A change of networks may take the default route away. */
 	item->desired.owns_routes =
@@ -538,8 +536,6 @@ void batch_add_sandbox(const struct host_networking *net, const struct sandbox *
 		const struct network *network = network_get(net, sandbox->networks[i].network_id);
 		const struct view *v = network->view;
 
-		if (network->apply_failed)
-			item->should_retire_balancer = false;
 		if (!view_needs_bridge(v))
 			continue;
 		interface = &item->desired.interfaces[item->desired.n_interfaces++];
@@ -632,8 +628,6 @@ void sandbox_record_result(struct host_networking *net, struct sync_sandbox *res
 			on_created(arg, NULL, &result->err);
 		return;
 	}
-	if (result->balancer_retired)
-		sandbox->may_have_balancer = false;
 	if (sandbox->state != SANDBOX_READY)
 		gate_update_task(net, sandbox->task_id);
 	sandbox->state = SANDBOX_READY;

@@ -56,6 +56,11 @@ uint32_t format_version_of_node(const Pb__Node *n);
 const struct format_requirement *format_find_unsupported(const struct format_requirement *table,
 							 uint32_t version,
 							 const ProtobufCMessage *m);
+/** Returns SW_EPRECOND, and names the field, if `m` has one that format_requirements denies to `version`. */
+int format_check_message(uint32_t version, const ProtobufCMessage *m,
+			 struct sw_error *err) SW_MUST_CHECK;
+/** Returns SW_EPRECOND if a cluster of this format version is too old for this swarmctl. */
+int format_check_for_client(uint32_t version, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns SW_EPRECOND if a program is too old for the cluster. `newest_supported` is the newest
  * format version that the program supports.

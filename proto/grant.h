@@ -17,9 +17,6 @@
 #include "base/error.h"
 #include "proto/types.pb-c.h"
 
-/** Follows the service's name in the managers' message about the grants that it lacks. */
-#define NEEDS_GRANTS_INFIX " needs privileges: "
-
 /** Returns the first grant that the container needs but `allowed` lacks, or NULL. */
 const char *find_ungranted_privilege(const Pb__ContainerSpec *c, char *const *allowed, size_t n);
 /** Returns the first option that needs the grant "unconfined", for messages, or NULL. */

@@ -10,7 +10,6 @@
 #include "base/mem.h"
 #include "proto/container.h"
 #include "proto/container/compose_container.h"
-#include "proto/format_features.h"
 
 struct attach {
 	struct call call;
@@ -114,8 +113,7 @@ static void attach_on_task_event(struct event_history_watch *w, const Pb__Contai
 
 static bool keeps_id_when_started(const Pb__TaskAssignment *a)
 {
-	return is_compose_container(a) && a->task->job_run == 0 &&
-	       format_has(a->format_version, FEATURE_LASTING_IDS);
+	return is_compose_container(a) && a->task->job_run == 0;
 }
 
 /* Handles the caller's start message. */

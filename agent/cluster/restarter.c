@@ -52,11 +52,6 @@ static void restarter_on_reply(const ProtobufCMessage *reply, const struct sw_er
 
 	if (!managerd_is_outdated(r->managerd))
 		return;
-	if (turn_reply == NULL &&
-	    status->code == SW_EUNSUPP) { /* the first release gives no turns */
-		managerd_restart(r->managerd);
-		return;
-	}
 	if (turn_reply == NULL) {
 		postpone_or_force_restart(r, status->msg);
 		return;

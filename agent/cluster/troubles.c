@@ -24,5 +24,4 @@ void troubles_describe(Pb__NodeDescription *description)
 				    troubles[i].subject);
 		msg_add(&description->troubles, &description->n_troubles, t);
 	}
-	node_faults_fill_old_fields(description);
 }

@@ -38,7 +38,7 @@ static void finish(struct round *r)
 
 static void fetch_next(void *arg);
 
-/* Returns "" if only a rollback needs the tree, and NULL if the manager is too old to say. */
+/* Returns "" if only a rollback needs the tree, and NULL if the reply does not name it. */
 static const char *project_of(const Pb__ProjectTreesReply *reply, const char *tree)
 {
 	for (size_t i = 0; i < reply->n_wanted && i < reply->n_projects; i++)

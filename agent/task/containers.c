@@ -275,17 +275,6 @@ bool tasks_is_started_by_user(const struct tasks *tasks, uint64_t task_id)
 	       (task_is_standalone(t) || (task_can_stay_stopped(t) && !task_should_stop(t)));
 }
 
-/* The managers would start the container again, so the caller must not believe it stopped. */
-static int check_stop_would_last(const struct task *t, struct sw_error *err)
-{
-	if (task_is_standalone(t) || !task_follows_compose(t) || task_can_stay_stopped(t))
-		return 0;
-	return sw_fail(err, SW_EPRECOND,
-		       "the container of service %s would not stay stopped: that needs release 0.3 "
-		       "on all nodes and format version 0.3; see \"swarmctl cluster inspect\"",
-		       t->assignment->service_name);
-}
-
 static bool is_reserved_for_removal(const struct task *t)
 {
 	return sw_mono_ms() < t->standalone.reserved_until_ms;
@@ -369,8 +358,6 @@ int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int6
 
 	if (restart && !running)
 		return tasks_start_container(tasks, task_id, err);
-	if (!restart && t->step < STEP_ENDED && check_stop_would_last(t, err) != 0)
-		return err->code;
 	set_desired_running(t, restart);
 	task_finish_request(t); /* the later wish wins */
 	if (!running)
@@ -405,11 +392,8 @@ int task_kill(struct task *t, int signal, struct sw_error *err)
 {
 	bool is_lasting = signal == SIGKILL || signal == rt_stop_signal(t->container);
 
-	if (is_lasting) {
-		if (check_stop_would_last(t, err) != 0)
-			return err->code;
+	if (is_lasting)
 		set_desired_running(t, false);
-	}
 	task_emit_event(t, TASK_EVENT_KILL);
 	int rc = rt_kill(t->container, signal, err);
 

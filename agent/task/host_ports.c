@@ -1,7 +1,6 @@
 #include "agent/task/host_ports.h"
 
 #include "base/mem.h"
-#include "proto/format_features.h"
 #include "proto/network/ports.h"
 
 #include <string.h>
@@ -49,8 +48,7 @@ bool host_ports_replace(struct task *t, const struct sw_error *err)
 	while (i < t->status.n_host_ports && t->status.host_ports[i] != busy_port)
 		i++;
 	if (busy_port == 0 || i == t->status.n_host_ports ||
-	    t->n_port_draws >= DRAWS_MAX * t->status.n_host_ports ||
-	    !format_has(t->assignment->format_version, FEATURE_REPLACED_PORTS))
+	    t->n_port_draws >= DRAWS_MAX * t->status.n_host_ports)
 		return false;
 	t->n_port_draws++;
 	t->status.host_ports[i] = draw_port(t);

@@ -1,7 +1,6 @@
 #include "agent/task/inherit.h"
 
 #include "base/str.h"
-#include "proto/format_features.h"
 #include "proto/revision.h"
 
 static int64_t created_ms(const struct task *t)
@@ -53,8 +52,7 @@ uint64_t task_inherits_files_from(const struct task *t)
 
 void task_inherit_hostname(struct task *t)
 {
-	if (t->status.named_after_id != 0 || *t->revision->task->container->hostname != 0 ||
-	    !format_has(t->assignment->format_version, FEATURE_INHERITED_HOSTNAMES))
+	if (t->status.named_after_id != 0 || *t->revision->task->container->hostname != 0)
 		return;
 	const struct task *donor = task_inherits_files_from(t) != 0 ? find_donor(t) : NULL;
 

@@ -3,7 +3,6 @@
 #include "base/str.h"
 #include "proto/compose_rules.h"
 #include "proto/container.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/network/ports.h"
 #include "proto/task_state.h"
@@ -29,14 +28,9 @@ static bool follows_compose_rules(const struct task *t)
 	return sw_streq(rules, RULES_COMPOSE) || sw_streq(rules, RULES_MIXED);
 }
 
-/*
- * Before format 0.2, the node may return to release 0.1. That release would move the route to
- * another interface, which breaks the container's open connections.
- */
 static bool has_default_route_on_eth0(const struct task *t)
 {
-	return t->assignment->format_version >= FORMAT_VERSION(0, 2) &&
-	       (follows_compose_rules(t) || task_is_standalone(t));
+	return follows_compose_rules(t) || task_is_standalone(t);
 }
 
 bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret)

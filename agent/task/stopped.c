@@ -7,15 +7,13 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "proto/condition/task.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <signal.h>
 
 bool task_can_stay_stopped(const struct task *t)
 {
-	return task_follows_compose(t) && !task_is_standalone(t) &&
-	       t->assignment->format_version >= FORMAT_VERSION(0, 3);
+	return task_follows_compose(t) && !task_is_standalone(t);
 }
 
 static void save_and_report(struct task *t)

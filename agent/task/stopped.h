@@ -9,7 +9,7 @@
 
 #include "agent/task/task.h"
 
-/** Whether the task follows Compose's rules, and the cluster's format can store that it is stopped. */
+/** Whether the task is a service's, and follows Compose's rules. */
 bool task_can_stay_stopped(const struct task *t);
 /**
  * Records whether the container is to stay down once it has no process. If not, one that has none is

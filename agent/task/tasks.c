@@ -19,7 +19,6 @@
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "base/trouble.h"
-#include "proto/format_version.h"
 #include "proto/image/registry_login.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -460,8 +459,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 			return;
 		}
 		t = task_new(tasks, &tasks->env, task->id);
-		/* An earlier release could not resolve that name, nor find that cgroup. */
-		t->hostname_is_id = assignment->format_version >= FORMAT_VERSION(0, 3);
+		t->hostname_is_id = true;
 		ordered_map_set(&tasks->tasks, ordered_map_id_key(task->id), t);
 	}
 	if (t->revision != NULL && task_is_standalone(t) && revision != NULL &&

@@ -107,7 +107,7 @@ static int do_step(struct job *job, struct worker *w, struct sw_error *err)
 	}
 	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_COPYING;
 	rc = receive_update(job, w, is_closing ? CLOSING_PATIENCE_MS : COPYING_PATIENCE_MS, err);
-	/* A source of release 0.2 gives up if its pause is too long. The last update then does it all. */
+	/* If this early update takes too long, the last one does it all. */
 	return rc == SW_ETIMEOUT && !is_closing && !group_is_restoring(g) ? 0 : rc;
 }
 

@@ -94,19 +94,14 @@ int answers_note(struct cli *cli, Pb__AdoptRecord *r, struct sw_error *err)
 	for (size_t h = 0; h < r->n_hosts; h++) {
 		sw_automsg Pb__NodeAdoptReply *reply = NULL;
 		size_t first = r->n_awaited, n_kept = first;
-		int rc;
 
 		add_ports_of_node(r, r->hosts[h]);
 		if (r->n_awaited == first)
 			continue;
-		rc = ask_node(cli, r->awaited + first, r->n_awaited - first, &reply, err);
-		if (rc == SW_EUNSUPP)
-			cli_warn("the ports of %s are not checked: %s", r->spec->name, err->msg);
-		else if (rc != 0)
-			return rc;
+		if (ask_node(cli, r->awaited + first, r->n_awaited - first, &reply, err) != 0)
+			return err->code;
 		for (size_t i = first; i < r->n_awaited; i++) {
-			if (rc == 0)
-				r->awaited[i]->status = reply->answers[i - first]->status;
+			r->awaited[i]->status = reply->answers[i - first]->status;
 			if (r->awaited[i]->status != PB__PORT_STATUS__PORT_STATUS_CLOSED)
 				r->awaited[n_kept++] = r->awaited[i];
 			else

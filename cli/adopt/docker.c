@@ -85,10 +85,6 @@ int node_act(struct cli *cli, uint64_t node_id, Pb__AdoptRequest request, Pb__No
 		return rc;
 	if (reply == NULL || reply->n_nodes != 1)
 		return sw_fail(err, SW_ENOTFOUND, "the project's node is no longer in the cluster");
-	/* A node of release 0.3 has no other way to say this. */
-	if (sw_skip_prefix(reply->nodes[0]->error, "this release does not know action") != NULL)
-		return sw_fail(err, SW_EUNSUPP, "%s needs an upgrade for that",
-			       reply->nodes[0]->node);
 	if (*reply->nodes[0]->error != 0)
 		return sw_fail(err, SW_EPRECOND, "%s: %s", reply->nodes[0]->node,
 			       reply->nodes[0]->error);

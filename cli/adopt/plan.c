@@ -7,7 +7,6 @@
 #include "cli/output/human.h"
 #include "proto/data/project_mount.h"
 #include "proto/data/volume_group.h"
-#include "proto/deploy/fit.h"
 #include "proto/grant.h"
 #include "proto/local_data.h"
 #include "proto/node/node_fault.h"
@@ -409,11 +408,11 @@ static int fit_to_cluster(struct cli *cli, Pb__StackSpec *spec, struct sw_error 
 {
 	static const struct deploy_intent intent;
 	sw_auto(deploy) struct deploy d = {.intent = &intent, .out = cli_reporter(cli)};
-	unsigned needs = FACT_FORMAT | (fit_depends_on_nodes(spec) ? FACT_NODES : 0);
+	unsigned needs = FACT_FORMAT | (request_fit_depends_on_nodes(spec) ? FACT_NODES : 0);
 
-	if (facts_read(cli->client, needs, &d.facts, err) != 0 || request_fit(&d, spec, err) != 0)
+	if (facts_read(cli->client, needs, &d.facts, err) != 0)
 		return err->code;
-	fit_ports(spec, d.facts.format);
+	request_fit(&d, spec);
 	return 0;
 }
 

@@ -41,9 +41,6 @@ int survey_take(struct cli *cli, struct survey *s, struct sw_error *err)
 	s->cli = cli;
 	request.timeout_ms = DISCOVERY_TIMEOUT_MS;
 	rc = cli_call_rpc(cli, METHOD_Adopt, &request.base, &reply, err);
-	if (rc == SW_EUNSUPP)
-		return sw_fail(err, rc,
-			       "this manager can't adopt projects: that needs release 0.3");
 	rc = rc ?: cli_fetch_all(cli, PB__KIND__KIND_NODE, &s->nodes, err) ?: cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &s->services, err);
 	if (rc != 0)
 		return rc;

@@ -14,14 +14,13 @@ enum { SWAP_WAIT_MS = 5 * 60 * 1000 };
 
 /* ---- the release ---- */
 
-static int tell_managers(const struct joint_follow *f, bool cancels, struct sw_error *err)
+static int cancel(const struct joint_follow *f, struct sw_error *err)
 {
 	Pb__StackRestoreRequest request = PB__STACK_RESTORE_REQUEST__INIT;
 	sw_automsg Pb__StackRestoreReply *reply = NULL;
 
 	request.stack = (char *)f->stack;
-	request.has_deployed_release = !cancels;
-	request.cancel = cancels;
+	request.cancel = true;
 	return client_call(f->client, METHOD_StackRestore, &request.base, &reply, err);
 }
 
@@ -29,21 +28,16 @@ static int tell_managers(const struct joint_follow *f, bool cancels, struct sw_e
  * A call that fails may have been applied all the same, so only the operation's end says what has
  * happened. If this command dies, the managers give up by themselves.
  */
-static int bring_release(struct joint_follow *f, struct sw_error *deploy_err, struct sw_error *err)
+static void bring_release(struct joint_follow *f, struct sw_error *deploy_err)
 {
 	struct sw_error ignored;
-
-	/* Before format 0.6, the deploy does not end the wait by itself. */
-	if (f->has_deployed)
-		return tell_managers(f, /* cancels */ false, err);
 	int rc = f->deploy(f->arg, deploy_err);
 
 	f->has_deployed = rc == 0;
 	if (rc == 0)
 		deploy_err->code = 0;
 	else if (!sw_code_is_retryable(rc))
-		(void)!tell_managers(f, /* cancels */ true, &ignored);
-	return 0;
+		(void)!cancel(f, &ignored);
 }
 
 /* ---- the switch ---- */
@@ -96,13 +90,12 @@ static int await_switch(struct joint_follow *f, Pb__VolumeStatusReply **s, struc
 		f->has_deployed |= op->has_release;
 		if (g->state == PB__GROUP_STATE__GROUP_STEADY)
 			return judge_end(f, op->error, &deploy_err, err);
-		bool needs_release = f->deploy != NULL && op->awaits_release &&
+		bool needs_release = f->deploy != NULL && !f->has_deployed && op->awaits_release &&
 				     op->stopped_ms != 0 && *op->error == 0;
 
 		if (needs_release) {
 			progress_line_fini(&line);
-			if (bring_release(f, &deploy_err, err) != 0)
-				break;
+			bring_release(f, &deploy_err);
 		}
 		progress_line_show_bytes(&line, f->stack, describe_phase(*s),
 					 op->stopped_ms == 0 ? (*s)->n_bytes : 0);

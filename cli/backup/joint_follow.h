@@ -15,7 +15,7 @@ struct joint_follow {
 
 	bool has_deployed; /* the release is known to be deployed */
 	bool has_switched; /* the project has the other data, even if a node can't put it in place */
-	Pb__HistoryItem *change; /* its entry, once it has switched; older managers name none */
+	Pb__HistoryItem *change; /* its entry, once it has switched */
 };
 void joint_follow_fini(struct joint_follow *f);
 

@@ -10,17 +10,6 @@
 enum { DEPLOY_TIMEOUT_MS = 30 * 60 * 1000 };
 #define FETCH_TIMEOUT_MS (48 * 3600 * 1000ULL)
 
-static int call(struct client *client, enum cli_method method,
-		const Pb__KeptReleaseRequest *request, const struct client_stream_ops *ops,
-		void *arg, struct sw_error *err)
-{
-	int rc = client_call_streaming(client, method, &request->base, ops, arg, err);
-
-	if (rc == SW_EUNSUPP)
-		sw_fail(err, rc, "the managers are too old to keep releases: upgrade them");
-	return rc;
-}
-
 static Pb__KeptReleaseRequest make_request(const char *target, const char *stack,
 					   const char *release)
 {
@@ -57,7 +46,7 @@ static int fetch(struct client *client, const struct reporter *out,
 					      .timeout_ms = FETCH_TIMEOUT_MS};
 	struct fetch f = {out, ret_lacks};
 
-	return call(client, METHOD_KeptFetch, request, &ops, &f, err);
+	return client_call_streaming(client, METHOD_KeptFetch, &request->base, &ops, &f, err);
 }
 
 int kept_release_fetch(struct client *client, const struct reporter *out, const char *target,
@@ -111,7 +100,7 @@ static int call_for_reply(struct client *client, enum cli_method method,
 					      .timeout_ms = DEPLOY_TIMEOUT_MS};
 	sw_automsg Pb__StackApplyReply *reply = NULL;
 
-	if (call(client, method, request, &ops, &reply, err) != 0)
+	if (client_call_streaming(client, method, &request->base, &ops, &reply, err) != 0)
 		return err->code;
 	if (reply == NULL)
 		return sw_fail(err, SW_EINTERNAL, "the leader has sent no reply to the deploy");
@@ -144,12 +133,6 @@ int kept_release_print_plan(struct client *client, const struct reporter *out, c
 	sw_automsg Pb__StackApplyReply *plan = NULL;
 	int rc = review_plan(&review, &plan, err);
 
-	if (rc == SW_EUNSUPP) {
-		reporter_warn(out, "managers before release 0.6 can't show what that release "
-				   "changes. It removes the services that were added since, and "
-				   "brings back its own \"keep\" and secrets");
-		return 0;
-	}
 	if (rc != 0)
 		return rc;
 	kept_release_drop_remedies(plan->risk_report);

@@ -36,11 +36,6 @@ static int download(struct client *client, const Pb__KeptStateRequest *request,
 	struct download d = {ret, SW_BUF_INIT(STATE_MAX_BYTES)};
 	int rc = client_call_streaming(client, METHOD_KeptState, &request->base, &ops, &d, err);
 
-	if (rc == SW_EUNSUPP)
-		sw_fail(err, rc, "this host's agent is too old to read a target: upgrade it");
-	if (rc == 0 && request->until_ms != 0 && ret->saved_ms == 0)
-		rc = sw_fail(err, SW_EUNSUPP,
-			     "this host's agent is too old to choose a state: upgrade it");
 	if (rc == 0 && (d.content.overflow || d.content.len == 0))
 		rc = sw_fail(err, SW_ECORRUPT, "the state in %s is empty or too large",
 			     target->repository);

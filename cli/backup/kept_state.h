@@ -10,7 +10,7 @@ struct kept_state {
 	struct backup backup; /* as from a file; its header has the time and the cluster's ID */
 	char *origin;         /* of the cluster that wrote it */
 	char *snapshot;       /* its ID in the repository */
-	int64_t saved_ms;     /* 0 if the agent is too old to say */
+	int64_t saved_ms;
 };
 
 /**

@@ -324,12 +324,6 @@ static int follow(struct restoring *r, struct sw_error *err)
 	};
 	int rc = joint_follow_run(&f, err);
 
-	/* Managers with format 0.6 never give up after the deploy. */
-	if (rc != 0 && f.has_deployed && !f.has_switched)
-		reporter_warn(r->out,
-			      "the backup's release is deployed. \"swarmctl stack rollback %s\" "
-			      "returns to the one before",
-			      r->stack);
 	if (rc == 0)
 		fprintf(r->out->out, "The data of %s is restored.%s\n", r->stack,
 			keeps_replaced_data(r) ? " What it has replaced is kept." : "");
@@ -359,9 +353,6 @@ static int begin(struct restoring *r, struct sw_error *err)
 	for (size_t i = 0; i < r->plan->n_coded_doubts; i++)
 		r->request->accepted_keys[r->request->n_accepted_keys++] =
 			r->plan->coded_doubts[i]->key;
-	/* A leader of release 0.5 knows only the sentences, and one may take over at any time. */
-	for (size_t i = 0; i < r->plan->n_doubts; i++)
-		msg_add_str(&r->request->accepted, &r->request->n_accepted, r->plan->doubts[i]);
 	return client_call(r->client, METHOD_StackRestore, &r->request->base, &r->started, err);
 }
 

@@ -39,8 +39,6 @@ static int call_leader(struct undo *u, struct sw_error *err)
 		sw_automsg Pb__StackUndoReply *reply = NULL;
 		int rc = client_call(u->client, METHOD_StackUndo, &u->request->base, &reply, err);
 
-		if (rc == SW_EUNSUPP)
-			return sw_wrap(err, "an undo needs release 0.6 on the managers");
 		if (rc == 0 && reply->entry == NULL)
 			return sw_fail(err, SW_EINTERNAL, "the leader's reply names no entry");
 		if (rc == 0) {

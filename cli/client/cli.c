@@ -7,7 +7,6 @@
 #include "base/str.h"
 #include "base/units.h"
 #include "cli/client/context.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/project.pb-c.h"
 
@@ -237,19 +236,6 @@ bool cli_is_remote(struct cli *cli)
 
 	return cli_get_client(cli, &unused_client, &ignored_err) == 0 &&
 	       !sw_is_empty(cli->client_options.context);
-}
-
-int cli_fetch_cluster_format(struct cli *cli, struct sw_error *err)
-{
-	const Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__ClusterReply *reply = NULL;
-
-	if (cli->cluster_format != 0)
-		return 0;
-	if (cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &reply, err) != 0)
-		return err->code;
-	cli->cluster_format = format_version_of_cluster(reply->cluster);
-	return 0;
 }
 
 struct reporter *cli_reporter(struct cli *cli)

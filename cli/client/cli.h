@@ -49,16 +49,13 @@ struct cli {
 	char *current_context_name;           /* from `context use`, unless a project pins one */
 	struct reporter reporter;             /* use cli_reporter */
 	struct waiting waiting;               /* use cli_waiting */
-	uint32_t cluster_format; /* the cluster's format version, or 0 if it has not been read */
-	bool has_named_context;  /* cli_name_context has printed its line */
-	bool omits_compose;      /* the user has left out that word, as in "logs web db" */
-	int exit_status;         /* if not 0, overrides the default exit status */
+	bool has_named_context;               /* cli_name_context has printed its line */
+	bool omits_compose; /* the user has left out that word, as in "logs web db" */
+	int exit_status;    /* if not 0, overrides the default exit status */
 };
 
 extern const struct cli_option cli_global_options[];
 
-/** Sets cli->cluster_format, unless it is known already. */
-int cli_fetch_cluster_format(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 /** For the parser, and for variables that stand for options. Both strings must outlive `cli`. */
 void cli_add_option(struct cli *cli, const char *name, const char *value);
 

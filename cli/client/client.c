@@ -417,6 +417,8 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 		if (rc == 0 || (rc != SW_EUNAVAIL && rc != SW_ETIMEOUT && rc != SW_EIO)) {
 			c->manager_channel = ch;
 			c->refusal.code = 0;
+			if (reply != NULL)
+				client_note_format(c, reply);
 			if (uses_ssh)
 				prefer_address(c, (size_t)(address - c->context.addresses));
 			else if (reply != NULL)
@@ -551,6 +553,8 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 
 	if (rc == 0)
 		rc = to_manager ? connect_manager(c, err) : connect_agent(c, err);
+	if (rc == 0 && to_manager)
+		rc = client_check_format(c, m, request, err);
 	return rc != 0 ? rc
 		       : client_run_call(c, to_manager ? c->manager_channel : c->agent_channel, m,
 					 request, ops, arg, err);
@@ -579,6 +583,8 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 	} while (rc != 0 && client_prepare_retry(c, m, &retry, err));
 	if (rc == 0 && reply == NULL)
 		rc = sw_fail(err, SW_EINTERNAL, "%s: empty reply", cli_methods[m].path);
+	if (rc == 0 && m == METHOD_ClusterGet)
+		client_note_format(c, (const Pb__ClusterReply *)reply);
 	if (rc == 0)
 		*(ProtobufCMessage **)ret = reply;
 	else

@@ -36,6 +36,9 @@ int client_check_host_is_certain(const struct client *c, enum cli_method m,
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
+/** Gets the cluster's format version. That takes a call only if no reply has shown it yet. */
+int client_get_format(struct client *c, uint32_t *ret, struct sw_error *err) SW_MUST_CHECK;
+
 enum { CLIENT_ANY_ERROR = 1 };
 
 /** A call that only reads, and so may be made twice, as a part of client_read_all. */

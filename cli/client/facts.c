@@ -44,8 +44,6 @@ static const struct named_fact {
 	size_t offset; /* of its pointer in struct facts */
 } named[] = {
 	{FACT_STACK, PB__KIND__KIND_STACK, "", offsetof(struct facts, stack)},
-	{FACT_PORT_SCOPE, PB__KIND__KIND_CONFIG, PORT_SCOPE_PREFIX,
-	 offsetof(struct facts, port_scope)},
 	{FACT_ADOPT_RECORD, PB__KIND__KIND_CONFIG, ADOPT_RECORD_PREFIX,
 	 offsetof(struct facts, adopt_record)},
 };
@@ -105,9 +103,7 @@ static void add_list(struct round *r, const struct list_fact *list, struct facts
 		request->stack_id = f->stack->id;
 	}
 	request->port_ranges = list->kind == PB__KIND__KIND_SERVICE;
-	/* A manager before release 0.5 knows no such kind. */
-	add_read(r, METHOD_List, request, member_of(f, list->offset),
-		 list->fact == FACT_TAGS ? SW_EINVAL : 0);
+	add_read(r, METHOD_List, request, member_of(f, list->offset), 0);
 }
 
 static void add_named(struct round *r, size_t index, const struct facts *f)
@@ -125,7 +121,7 @@ static void add_routes(struct round *r, struct facts *f)
 	Pb__HttpListRequest *request = msg_new(&pb__http_list_request__descriptor);
 
 	request->stack_id = f->stack->id;
-	add_read(r, METHOD_HttpList, request, &f->routes, SW_EUNSUPP); /* as by release 0.1 */
+	add_read(r, METHOD_HttpList, request, &f->routes, 0);
 }
 
 static void add_problems(struct round *r, struct facts *f)
@@ -138,10 +134,10 @@ static void add_problems(struct round *r, struct facts *f)
 
 static void add_reads(struct round *r, unsigned wanted, struct facts *f)
 {
-	if (wanted & FACT_PROJECT)
-		add_read(r, METHOD_ProjectGet, make_project_request(f), &f->project, SW_EUNSUPP);
 	if (wanted & FACT_FORMAT)
 		add_read(r, METHOD_ClusterGet, msg_new(&pb__empty__descriptor), &r->cluster, 0);
+	if (wanted & FACT_PROJECT)
+		add_read(r, METHOD_ProjectGet, make_project_request(f), &f->project, 0);
 	for (size_t i = 0; i < SW_COUNT(named); i++)
 		if (wanted & named[i].fact)
 			add_named(r, i, f);
@@ -179,8 +175,6 @@ static int take_answers(struct round *r, unsigned wanted, struct facts *f, struc
 {
 	if (wanted & FACT_FORMAT)
 		f->format = format_version_of_cluster(r->cluster->cluster);
-	if ((wanted & FACT_PROJECT) && f->project == NULL) /* release 0.1 has no projects */
-		f->project = msg_new(&pb__project_get_reply__descriptor);
 	for (size_t i = 0; i < SW_COUNT(named); i++)
 		take_named(r, i, f);
 	if ((wanted & FACT_DIGESTS) && f->digests->n_images != f->lookup->n_images)
@@ -197,8 +191,13 @@ static int read_round(struct client *c, unsigned wanted, struct facts *f, struct
 	unsigned asked = f->stack != NULL ? wanted : wanted & ~(unsigned)BY_STACK_ID;
 
 	add_reads(&r, asked, f);
-	if (client_read_all(c, r.reads, r.n_reads, err) != 0 ||
-	    take_answers(&r, asked, f, err) != 0) {
+	int rc = client_read_all(c, r.reads, r.n_reads, err);
+
+	/* That read comes first, because it explains why an old manager has refused a later one. */
+	if (r.cluster != NULL)
+		rc = format_check_for_client(format_version_of_cluster(r.cluster->cluster), err)
+			     ?: rc;
+	if (rc != 0 || take_answers(&r, asked, f, err) != 0) {
 		facts_forget(f, wanted);
 		return err->code;
 	}

@@ -23,11 +23,10 @@ enum fact {
 	FACT_GROUPS = 1 << 10,
 	FACT_ALL_PROJECTS = 1 << 11,
 	FACT_ALL_STACKS = 1 << 12,
-	FACT_PORT_SCOPE = 1 << 13,
-	FACT_ADOPT_RECORD = 1 << 14,
-	FACT_DIGESTS = 1 << 15,
-	FACT_TAGS = 1 << 16,     /* none before format 0.5, or for a limited operator */
-	FACT_PROBLEMS = 1 << 17, /* by the stack's ID */
+	FACT_ADOPT_RECORD = 1 << 13,
+	FACT_DIGESTS = 1 << 14,
+	FACT_TAGS = 1 << 15,     /* none for a limited operator */
+	FACT_PROBLEMS = 1 << 16, /* by the stack's ID */
 };
 
 /** For how long facts are taken to be current. */
@@ -46,10 +45,10 @@ struct facts {
 	Pb__Stack *stack;
 	struct object_list services, tasks; /* the stack's */
 	Pb__HttpListReply *routes;          /* likewise */
-	Pb__ExplainReply *problems;         /* NULL from a manager before release 0.5 */
+	Pb__ExplainReply *problems;         /* NULL if they could not be read */
 	struct object_list images, tags, nodes, networks, copies, groups, all_projects, all_stacks;
-	Pb__Config *port_scope, *adopt_record; /* see proto/adopt_record.h */
-	Pb__ImageResolveReply *digests;        /* has an answer for each image of `lookup` */
+	Pb__Config *adopt_record;       /* see proto/adopt_record.h */
+	Pb__ImageResolveReply *digests; /* has an answer for each image of `lookup` */
 };
 
 /**

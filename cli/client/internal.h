@@ -68,6 +68,7 @@ struct client {
 	struct batch_of_reads batch;
 	struct sw_error refusal; /* why a manager does not accept the context, if one has said so */
 	bool has_waited_for_admission; /* a manager has refused the context for as long as we asked */
+	uint32_t format; /* the cluster's format version when it was last read, or 0 */
 	/* The call in progress. */
 	enum cli_method method;
 	struct rpc_channel *call_channel;
@@ -100,6 +101,12 @@ bool client_prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 
 /** If this host's agent knows why its manager does not answer, sets `err` and returns true. */
 bool client_read_manager_fault(const struct client *c, struct sw_error *err);
+
+/** Fails if the cluster's format is too old for a request to a manager. `request` may be NULL. */
+int client_check_format(struct client *c, enum cli_method m, const ProtobufCMessage *request,
+			struct sw_error *err) SW_MUST_CHECK;
+/** Remembers the format version in a reply, so that no call has to be made for it. */
+void client_note_format(struct client *c, const Pb__ClusterReply *reply);
 
 /** Makes one call, and runs the loop until it has ended. */
 int client_run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,

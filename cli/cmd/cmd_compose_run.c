@@ -20,7 +20,6 @@
 #include "cli/service/service_flags.h"
 #include "proto/container/compose_container.h"
 #include "proto/deploy/plan.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
@@ -111,15 +110,6 @@ static int apply_options(struct cli *cli, const struct compose_result *project,
 
 /* ---- the rest of the project ---- */
 
-static int check_format(const struct deploy *d, struct sw_error *err)
-{
-	if (format_has(d->facts.format, FEATURE_COMPOSE_RUN))
-		return 0;
-	return sw_fail(err, SW_EUNSUPP,
-		       "this needs format version 0.3 (see \"swarmctl cluster inspect\"); "
-		       "until then, use \"swarmctl stack run\"");
-}
-
 /* Renames a secret or config whose content would be replaced, and the task's references to it. */
 static void make_own_copy(const Pb__StackApplyReply *plan, const char *kind, char **name,
 			  Pb__FileRef **refs, size_t n_refs)
@@ -156,7 +146,7 @@ static int spare_running_services(struct run *r, Pb__StackSpec *stack, struct sw
 		0; /* without an intent, one that the project joins would be refused */
 	request.spec = &files_only;
 	request.dry_run = true;
-	rc = request_send(r->cli->client, &request, &plan, err);
+	rc = client_call(r->cli->client, METHOD_StackApply, &request.base, &plan, err);
 	if (rc != 0)
 		return rc;
 	for (size_t i = 0; i < stack->n_secrets; i++)
@@ -210,8 +200,7 @@ static int take_service_out(struct run *r, struct deploy *d, struct sw_error *er
 	for (char **other = d->deployed_dependencies; other != NULL && *other != NULL; other++)
 		r->dependencies = sw_strv_add(r->dependencies, *other);
 	project->omitted_services = sw_strv_add(project->omitted_services, name);
-	if (check_format(d, err) != 0 || apply_options(r->cli, project, r->spec, err) != 0 ||
-	    request_fit_one_off(d, r->spec, err) != 0)
+	if (apply_options(r->cli, project, r->spec, err) != 0)
 		return err->code;
 	d->one_off = risk_terms_outline_one_off(r->spec, has_other_command(r->cli));
 	return spare_running_services(r, stack, err);

@@ -38,13 +38,11 @@ static Pb__RiskTerms *find_risk_terms(const struct deploy *d, ProtobufCMessage *
 
 static int make_request(struct deploy *d, Pb__StackApplyRequest **ret, struct sw_error *err)
 {
-	sw_auto(deploy_request) struct deploy_request request = {0};
-
 	if (dashboard_check_upload(d->project, err) != 0 || deploy_read(d, err) != 0 ||
-	    deploy_prepare(d, err) != 0 || request_make(d, &request, err) != 0)
+	    deploy_prepare(d, err) != 0)
 		return err->code;
-	if (request.merged != NULL)
-		plan_print_remarks(d->out, request.merged);
+	sw_auto(deploy_request) struct deploy_request request = request_make(d);
+
 	/* The user may take long to confirm. The plan's digest then guards against other deploys. */
 	request.message.turn = NULL;
 	*ret = msg_clone(&request.message.base);

@@ -374,7 +374,7 @@ static void name_folders_that_stay(struct cli *cli, const char *stack)
 	int rc = cli_call_rpc(cli, METHOD_DataList, &request.base, &list, &err);
 
 	/* The stack is unknown if nothing of it is left. */
-	if (rc != 0 && rc != SW_ENOTFOUND && rc != SW_EUNSUPP)
+	if (rc != 0 && rc != SW_ENOTFOUND)
 		cli_warn("copies of the project's folders may stay on the nodes (%s)", err.msg);
 	for (size_t i = 0; rc == 0 && i < list->n_items; i++) {
 		const Pb__DataItem *item = list->items[i];

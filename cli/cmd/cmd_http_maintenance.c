@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/wait_maintenance.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/route/http_maintenance.h"
 
@@ -20,9 +19,6 @@ static int maintain(struct cli *cli, Pb__HttpMaintenance *page, struct sw_error 
 	request.ref = cli->args[0];
 	request.maintenance = page;
 	if (cli_parse_timeout(cli, &change.timeout_ms, err) != 0 ||
-	    cli_fetch_cluster_format(cli, err) != 0 ||
-	    format_require(cli->cluster_format, FEATURE_MAINTENANCE, "the maintenance page", err) !=
-		    0 ||
 	    cli_call_rpc(cli, METHOD_HttpMaintain, &request.base, &reply, err) != 0)
 		return err->code;
 	change.service_id = reply->id;

@@ -46,32 +46,11 @@ bool log_printer_print(struct log_printer *l, const Pb__LogLine *line)
 	return !ferror(stdout);
 }
 
-/* Does what can be done here for a manager of release 0.2. Returns whether to print the line. */
-static bool filter_unmerged_line(struct log_printer *l, Pb__LogLine *line)
-{
-	const Pb__LogsRequest *r = l->request;
-	bool is_filtered = r->until_ms != 0 || l->search.len > 0;
-
-	l->n_unmerged_lines++;
-	if (!l->has_warned && r->tail > 0 &&
-	    (is_filtered || (!r->follow && l->n_unmerged_lines > r->tail))) {
-		l->has_warned = true;
-		cli_warn("this manager runs an older release: --tail applies to each task, and "
-			 "before --until and --grep");
-	}
-	line->partial &= l->search.len == 0;
-	return (r->until_ms == 0 || line->time_ms <= r->until_ms) &&
-	       sw_search_matches(&l->search, line->line.data, line->line.len);
-}
-
 static void logs_on_line(const ProtobufCMessage *m, void *arg)
 {
-	Pb__LogLine line = *(const Pb__LogLine *)m;
 	struct log_printer *l = arg;
 
-	if (!line.merged && *line.notice == 0 && !filter_unmerged_line(l, &line))
-		return;
-	if (!log_printer_print(l, &line))
+	if (!log_printer_print(l, (const Pb__LogLine *)m))
 		client_cancel_call(l->cli->client);
 }
 
@@ -103,6 +82,7 @@ int cli_option_span(const struct cli *cli, int64_t *ret_since_ms, int64_t *ret_u
 static int read_options(struct log_printer *l, Pb__LogsRequest *request, struct sw_error *err)
 {
 	const char *tail = cli_shared_value(l->cli, "tail");
+	struct sw_search search; /* only to check the text */
 
 	request->merged = true;
 	request->follow = l->follows || cli_shared_flag(l->cli, "follow");
@@ -113,7 +93,7 @@ static int read_options(struct log_printer *l, Pb__LogsRequest *request, struct 
 	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))
 		return sw_fail(err, SW_EINVAL, "--tail: expected a number or \"all\", not \"%s\"",
 			       tail);
-	if (sw_search_init(&l->search, request->search, request->ignore_case, err) != 0)
+	if (sw_search_init(&search, request->search, request->ignore_case, err) != 0)
 		return sw_wrap(err, "--grep");
 	if (cli_option_span(l->cli, &request->since_ms, &request->until_ms, err) != 0)
 		return err->code;
@@ -134,11 +114,9 @@ int log_printer_run(struct log_printer *l, Pb__LogsRequest *request, struct sw_e
 	struct client *client;
 	int rc = read_options(l, request, err) ?: cli_get_client(l->cli, &client, err);
 
-	l->request = request;
 	if (rc == 0)
 		rc = client_call_streaming(client, METHOD_ServiceLogs, &request->base, &ops, l,
 					   err);
-	l->request = NULL;
 	log_printer_end_line(l);
 	return rc;
 }

@@ -150,7 +150,7 @@ static void add_node(struct listing *l, const Pb__NodeUsage *node)
 
 	if (*node->error != 0 || node->disk == NULL) {
 		cli_warn("node %s %s", node->node,
-			 *node->error != 0 ? node->error : "needs release 0.6 to measure its disk");
+			 *node->error != 0 ? node->error : "has not measured its disk");
 		l->n_silent++;
 		return;
 	}

@@ -26,8 +26,6 @@ struct departure {
 	bool is_for_good;      /* if not, only the data that holds tasks must leave */
 	bool was_manager;      /* before the command began */
 	bool has_judged_paths; /* that asks many nodes, so it is done once, before anything changes */
-	/* `retire` prints the whole list instead, and a list made from records has no users. */
-	bool names_unmounted_data;
 	Pb__DataListReply *list;
 };
 
@@ -51,37 +49,6 @@ static int fetch_node(struct departure *d, Pb__Node **ret, struct sw_error *err)
 
 /* ---- the list ---- */
 
-static bool is_needed_by_tasks(const Pb__VolumeCopy *c, const struct object_list *services)
-{
-	for (size_t i = 0; i < c->n_users && !c->unchanged; i++)
-		if (tie_hold_at_risk(cli_find_by_id(services, c->users[i]->service_id),
-				     c->users[i]->slot, c->name) != HOLD_NONE)
-			return true;
-	return false;
-}
-
-/* Managers before release 0.4 make no list. Their moves refuse to strand data, one at a time. */
-static int make_list_from_records(struct departure *d, struct sw_error *err)
-{
-	sw_auto(object_list) struct object_list copies = {0}, services = {0};
-	int rc = cli_fetch_all(d->cli, PB__KIND__KIND_VOLUME_COPY, &copies, err)
-			 ?: cli_fetch_all(d->cli, PB__KIND__KIND_SERVICE, &services, err);
-
-	d->list = msg_new(&pb__data_list_reply__descriptor);
-	for (size_t i = 0; rc == 0 && i < copies.n_items; i++) {
-		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
-		Pb__DataItem item = PB__DATA_ITEM__INIT;
-
-		item.name = c->name;
-		item.fate = PB__FATE__FATE_MOVES;
-		item.holds_tasks = c->group_id != 0 || is_needed_by_tasks(c, &services);
-		if (c->node_id == d->node_id && member_name_is_valid(c->name) &&
-		    !tie_is_unnamed(c->name))
-			msg_add(&d->list->items, &d->list->n_items, msg_clone(&item.base));
-	}
-	return rc;
-}
-
 static int fetch_list(struct departure *d, struct sw_error *err)
 {
 	Pb__DataListRequest request = PB__DATA_LIST_REQUEST__INIT;
@@ -95,8 +62,7 @@ static int fetch_list(struct departure *d, struct sw_error *err)
 	if (rc == 0 && !d->has_judged_paths)
 		node_judge_read_paths(d->cli, d->list);
 	d->has_judged_paths = true;
-	d->names_unmounted_data = rc == 0 && !d->is_for_good;
-	return rc == SW_EUNSUPP && !d->is_for_good ? make_list_from_records(d, err) : rc;
+	return rc;
 }
 
 static bool has_fate(const struct departure *d, const Pb__DataItem *item, Pb__Fate fate)
@@ -233,7 +199,7 @@ static int move_data(struct departure *d, struct sw_error *err)
 		const Pb__DataItem *item = rc == 0 ? find_item(d, PB__FATE__FATE_MOVES) : NULL;
 		sw_autofree char *name = item != NULL ? member_display_name(item->name) : NULL;
 
-		if (rc == 0 && i == 0 && d->names_unmounted_data)
+		if (rc == 0 && i == 0 && !d->is_for_good)
 			name_unmounted_data(d);
 		if (name == NULL || (rc = volume_move(d->cli, name, "", err)) != 0)
 			return rc;

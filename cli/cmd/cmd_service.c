@@ -18,7 +18,7 @@
 #include "cli/image/route_ports.h"
 #include "cli/output/human.h"
 #include "cli/service/service_flags.h"
-#include "proto/deploy/fit.h"
+#include "proto/format_version.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
 #include "proto/replacement.h"
@@ -247,12 +247,14 @@ static int pin_service_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_e
 static int fit_to_cluster(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	bool has_update_config = spec->update != NULL || spec->rollback != NULL;
-	bool needs_format = spec->n_http > 0 || (has_update_config && spec_has_safe_defaults(spec));
+	uint32_t format;
 
-	if (needs_format && cli_fetch_cluster_format(cli, err) != 0)
+	if (!has_update_config || !spec_has_safe_defaults(spec))
+		format = oldest_supported_format;
+	else if (client_get_format(cli->client, &format, err) != 0)
 		return err->code;
-	spec_fit_omitted_keys(spec, cli->cluster_format);
-	return fit_check_routes(spec, cli->cluster_format, err);
+	spec_fit_omitted_keys(spec, format);
+	return 0;
 }
 
 int cmd_service_create(struct cli *cli, struct sw_error *err)

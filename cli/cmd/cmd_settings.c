@@ -12,7 +12,6 @@
 #include "cli/deploy/wait_http.h"
 #include "cli/output/describe.h"
 #include "proto/cluster.h"
-#include "proto/format_features.h"
 #include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/route/entry.h"
@@ -186,41 +185,23 @@ static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 	return remove_webhook(c, url, err);
 }
 
-static int check_format_is_0_3(const Pb__Cluster *c, struct sw_error *err)
-{
-	if (format_version_of_cluster(c) >= FORMAT_VERSION(0, 3))
-		return 0;
-	return sw_fail(err, SW_EPRECOND,
-		       "this needs format version 0.3: see \"swarmctl cluster inspect\"");
-}
-
 /* Handles --webhook-only, which selects the events to post to the URL given with --webhook-add. */
 static int set_webhook_filter(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	Pb__Webhook *w = c->webhooks[c->n_webhooks - 1];
 	sw_autostrv char **events = sw_strv_split(value, ',');
 
-	for (char **e = events; *e != NULL; e++) {
-		if (sw_skip_prefix(*e, "alert") != NULL && check_format_is_0_3(c, err) != 0)
-			return err->code;
+	(void)err;
+	for (char **e = events; *e != NULL; e++)
 		msg_add_str(&w->events, &w->n_events, *e);
-	}
 	return 0;
-}
-
-/* An older leader would take such a webhook for an ordinary one. */
-static int check_webhook_format(const Pb__Cluster *c, struct sw_error *err)
-{
-	if (format_version_of_cluster(c) >= FORMAT_VERSION(0, 4))
-		return 0;
-	return sw_fail(err, SW_EPRECOND,
-		       "this needs format version 0.4: see \"swarmctl cluster inspect\"");
 }
 
 static int set_webhook_template(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
+	(void)err;
 	msg_set_str(&c->webhooks[c->n_webhooks - 1]->body_template, value);
-	return check_webhook_format(c, err);
+	return 0;
 }
 
 static int add_ping(Pb__Cluster *c, const char *url, struct sw_error *err)
@@ -228,7 +209,7 @@ static int add_ping(Pb__Cluster *c, const char *url, struct sw_error *err)
 	int rc = add_webhook(c, url, err);
 
 	c->webhooks[c->n_webhooks - 1]->is_ping = true;
-	return rc != 0 ? rc : check_webhook_format(c, err);
+	return rc;
 }
 
 static int request_test_posts(Pb__Cluster *c, const char *value, struct sw_error *err)
@@ -239,7 +220,7 @@ static int request_test_posts(Pb__Cluster *c, const char *value, struct sw_error
 		return sw_fail(err, SW_EPRECOND, "the cluster has no webhook: use --webhook-add");
 	for (size_t i = 0; i < c->n_webhooks; i++)
 		c->webhooks[i]->is_testing = true;
-	return check_format_is_0_3(c, err);
+	return 0;
 }
 
 static Pb__HttpSettings *edit_http(Pb__Cluster *c)
@@ -296,7 +277,7 @@ static int set_http_log(Pb__Cluster *c, const char *value, struct sw_error *err)
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
 		if (sw_streq(value, names[i])) {
 			edit_http(c)->log = (Pb__HttpLogMode)i;
-			return check_format_is_0_3(c, err);
+			return 0;
 		}
 	}
 	return sw_fail(err, SW_EINVAL, "expected on, queries or off, not \"%s\"", value);
@@ -315,7 +296,7 @@ static int set_trusted_proxies(Pb__Cluster *c, const char *value, struct sw_erro
 		msg_add(&s->trusted_proxies, &s->n_trusted_proxies, sw_strndup(value, n));
 	}
 	s->proxy_protocol &= s->n_trusted_proxies > 0;
-	return check_format_is_0_3(c, err) ?: http_check_settings(c, err);
+	return http_check_settings(c, err);
 }
 
 static int set_proxy_protocol(Pb__Cluster *c, const char *value, struct sw_error *err)
@@ -323,7 +304,7 @@ static int set_proxy_protocol(Pb__Cluster *c, const char *value, struct sw_error
 	if (!sw_streq(value, "on") && !sw_streq(value, "off"))
 		return sw_fail(err, SW_EINVAL, "expected on or off, not \"%s\"", value);
 	edit_http(c)->proxy_protocol = sw_streq(value, "on");
-	return check_format_is_0_3(c, err) ?: http_check_settings(c, err);
+	return http_check_settings(c, err);
 }
 
 static int set_http_ports(Pb__Cluster *c, const char *value, struct sw_error *err)
@@ -340,22 +321,17 @@ static int set_http_ports(Pb__Cluster *c, const char *value, struct sw_error *er
 	return http_check_settings(c, err);
 }
 
-/* An older manager would drop these settings without a word. */
-static int prepare_entry(Pb__Cluster *c, struct sw_error *err)
+static Pb__EntrySettings *edit_entry(Pb__Cluster *c)
 {
 	if (c->entry == NULL)
 		c->entry = msg_new(&pb__entry_settings__descriptor);
-	if (format_version_of_cluster(c) >= FORMAT_VERSION(0, 4))
-		return 0;
-	return sw_fail(err, SW_EPRECOND,
-		       "this needs format version 0.4: see \"swarmctl cluster inspect\"");
+	return c->entry;
 }
 
 static int set_entry_hook(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	if (prepare_entry(c, err) != 0)
-		return err->code;
-	msg_set_str(&c->entry->hook, value);
+	(void)err;
+	msg_set_str(&edit_entry(c)->hook, value);
 	return 0;
 }
 
@@ -371,11 +347,11 @@ static int set_entry_pause(Pb__Cluster *c, const char *value, struct sw_error *e
 
 static int clear_entry_addresses(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	(void)value;
-	if (prepare_entry(c, err) != 0)
-		return err->code;
-	while (c->entry->n_addresses > 0)
-		free(c->entry->addresses[--c->entry->n_addresses]);
+	Pb__EntrySettings *entry = edit_entry(c);
+
+	(void)value, (void)err;
+	while (entry->n_addresses > 0)
+		free(entry->addresses[--entry->n_addresses]);
 	return 0;
 }
 
@@ -466,20 +442,6 @@ static int try_update(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0)
 		rc = apply_options(cli, cluster_reply->cluster, err);
-	/* A manager of release 0.1 would drop these settings without a word. */
-	if (rc == 0 && cluster_reply->cluster->http != NULL &&
-	    format_version_of_cluster(cluster_reply->cluster) < FORMAT_VERSION(0, 2))
-		rc = sw_fail(
-			err, SW_EPRECOND,
-			"this setting needs format version 0.2: see \"swarmctl cluster inspect\"");
-	if (rc == 0 && *http_settings(cluster_reply->cluster)->eab_secret != 0 &&
-	    format_version_of_cluster(cluster_reply->cluster) < FORMAT_VERSION(0, 3))
-		rc = sw_fail(err, SW_EPRECOND,
-			     "--http-eab-secret needs format version 0.3: see \"swarmctl cluster "
-			     "inspect\"");
-	if (rc == 0 && cluster_reply->cluster->image_check != NULL)
-		rc = format_require(format_version_of_cluster(cluster_reply->cluster),
-				    FEATURE_IMAGE_CHECKS, "--image-check", err);
 	if (rc == 0) {
 		request.cluster = cluster_reply->cluster;
 		rc = client_call(client, METHOD_ClusterUpdate, &request.base, &update_reply, err);

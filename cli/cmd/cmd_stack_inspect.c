@@ -18,7 +18,7 @@ int cmd_stack_inspect(struct cli *cli, struct sw_error *err)
 	if (cli_call_rpc(cli, METHOD_ProjectGet, &request.base, &reply, err) != 0)
 		return err->code;
 	if (reply->given == NULL)
-		return sw_fail(err, SW_EUNSUPP, "this needs managers of release 0.4: upgrade them");
+		return sw_fail(err, SW_ECORRUPT, "the manager's answer lacks the project's gifts");
 	/* A project's record outlives its stack. Without either, the name is a mistake. */
 	if ((reply->project == NULL || reply->project->id == 0) &&
 	    client_get(cli->client, PB__KIND__KIND_STACK, request.stack, &stack, err) != 0)

@@ -312,8 +312,6 @@ static int show(struct report *r, Pb__HistoryKind kind, char *name, const char *
 	request.names = &name;
 	request.n_names = name != NULL;
 	rc = cli_call_rpc(r->cli, METHOD_History, &request.base, &reply, err);
-	if (rc == SW_EUNSUPP)
-		return sw_fail(err, rc, "this manager keeps no history: that needs release 0.3");
 	if (rc != 0)
 		return rc;
 	if (reply->n_steps == 0 || reply->n_steps > HISTORY_STEPS_MAX || reply->step_ms == 0 ||

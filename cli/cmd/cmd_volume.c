@@ -726,7 +726,7 @@ static int remove_volumes(struct cli *cli, struct removal removal, struct sw_err
 
 /*
  * The managers refuse to delete a group's copy, so one that nothing mounts must leave its group first.
- * `err` has that refusal, and keeps it if the copy is in use or the managers are too old.
+ * `err` has that refusal, and keeps it if the copy is in use.
  */
 static int release_from_group(struct cli *cli, const char *name, uint64_t node_id,
 			      struct sw_error *err)
@@ -784,8 +784,8 @@ static int remove_from_one_node(struct cli *cli, size_t arg_index, void *node, s
 			       r->nodes[0]->error);
 	u = r->n_nodes > 0 ? volume_find_usage(r->nodes[0], name) : NULL;
 	if (r->n_nodes != 1 || (u != NULL && !u->removed && *u->error == 0))
-		return sw_fail(err, SW_EUNSUPP,
-			       "--node needs release 0.3 on the managers and that node");
+		return sw_fail(err, SW_ECORRUPT,
+			       "the node has not said whether it removed the volume");
 	if (u == NULL && (is_in_group || cli_flag_is_on(cli, "force")))
 		return 0;
 	if (u == NULL)

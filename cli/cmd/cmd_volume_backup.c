@@ -16,7 +16,6 @@
 #include "proto/backup/backup_rules.h"
 #include "proto/backup/backup_snapshot.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
 
@@ -93,18 +92,6 @@ int backup_target_read_secrets(const struct cli *cli, Pb__BackupTargetSpec *spec
 	return rc;
 }
 
-/* A manager of an earlier release would drop the option without a word. */
-static int require_keeping(struct cli *cli, struct sw_error *err)
-{
-	const Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__ClusterReply *reply = NULL;
-
-	if (cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &reply, err) != 0)
-		return err->code;
-	return format_require(format_version_of_cluster(reply->cluster), FEATURE_PROJECT_BACKUPS,
-			      "--keep-cluster", err);
-}
-
 int cmd_backup_target_create(struct cli *cli, struct sw_error *err)
 {
 	Pb__BackupTargetSetRequest request = PB__BACKUP_TARGET_SET_REQUEST__INIT;
@@ -121,8 +108,6 @@ int cmd_backup_target_create(struct cli *cli, struct sw_error *err)
 	spec->keeps_cluster = cli_flag_is_on(cli, "keep-cluster");
 	request.ends_keeping =
 		!spec->keeps_cluster && cli_option_value(cli, "keep-cluster") != NULL;
-	if (spec->keeps_cluster && require_keeping(cli, err) != 0)
-		return err->code;
 	rc = backup_target_read_secrets(cli, spec, err);
 	if ((rc = rc ?: backup_target_check(spec, err) ?: cli_call_rpc(cli, METHOD_BackupTargetTest, &request.base, &tested, err)) != 0)
 		return rc;
@@ -216,7 +201,7 @@ static int call_with_target(struct cli *cli, enum cli_method method, const char 
 
 	request.volume = cli->args[0];
 	request.target = (char *)(cli_option_value(cli, option) ?: "");
-	request.all_origins = method == METHOD_VolumeBackups;
+	request.all_origins = method == METHOD_VolumeBackups; /* for a leader of release 0.6 */
 	return cli_call_rpc(cli, method, &request.base, ret, err);
 }
 

@@ -15,8 +15,6 @@ static int call(struct cli *cli, const Pb__VolumeCarryRequest *request, Pb__Volu
 {
 	int rc = cli_call_rpc(cli, METHOD_VolumeCarry, &request->base, ret, err);
 
-	if (rc == SW_EUNSUPP)
-		return sw_wrap(err, "this needs release 0.5 on the managers");
 	if (rc == 0 && ((*ret)->carries == NULL || (*ret)->carries->n_items == 0))
 		return sw_fail(err, SW_EPRECOND, "the managers have found nothing to copy");
 	return rc;

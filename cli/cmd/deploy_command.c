@@ -242,7 +242,7 @@ static void note_change(struct deploy_command *c)
 	struct waiting *waiting = cli_waiting(c->cli);
 
 	note_changed_services(c->deploy.out, reply);
-	waiting->knows_changed_services = reply->has_whole_plan;
+	waiting->knows_changed_services = true;
 	for (size_t i = 0; i < reply->n_plan; i++)
 		waiting->removes_tasks |= removes_tasks(reply->plan[i]);
 	if (reply->changed && c->intent.will_wait)

@@ -26,11 +26,6 @@ struct log_printer {
 	 */
 	FILE *partial_line_file;
 	uint64_t partial_line_task_id; /* the task that wrote the partly printed line */
-	/* A manager of release 0.2 leaves it to the printer to apply these. */
-	const Pb__LogsRequest *request; /* during log_printer_run */
-	struct sw_search search;
-	int64_t n_unmerged_lines;
-	bool has_warned;
 };
 
 /** Ends a partly printed line, if there is one. */

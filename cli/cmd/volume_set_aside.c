@@ -20,12 +20,6 @@ static int release_name(struct cli *cli, char *volume, char **ret_kept, struct s
 	request.ref = volume;
 	int rc = cli_call_rpc(cli, METHOD_VolumeSetAside, &request.base, &reply, err);
 
-	if (rc == SW_EUNSUPP)
-		return sw_fail(
-			err, rc,
-			"volume %s still has its files, because only managers of release 0.6 "
-			"can set them aside. To delete them, run: swarmctl volume rm %s",
-			volume, volume);
 	if (rc == 0)
 		*ret_kept = sw_asprintf("%s.kept-%" PRIu64, volume, reply->id);
 	return rc;
@@ -51,8 +45,7 @@ static int check_node(const struct silent_nodes *silent, const Pb__NodeUsage *no
 		err, SW_EPRECOND,
 		"volume %s still has its files on node %s (%s). To delete them, run: swarmctl "
 		"volume rm %s",
-		volume, node->node,
-		*u->error != 0 ? u->error : "only release 0.6 can set them aside", volume);
+		volume, node->node, u->error, volume);
 }
 
 static int set_aside(struct cli *cli, size_t index, void *arg, struct sw_error *err)

@@ -12,7 +12,6 @@
 #include "cli/dashboard/undo_call.h"
 #include "cli/dashboard/websocket.h"
 #include "proto/data/volume_group.h"
-#include "proto/deploy/legacy.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
 #include "proto/msg_json.h"
@@ -138,16 +137,14 @@ static json_t *data_list_to_json(const Pb__DataListReply *list)
 	return json;
 }
 
-/* The page reads only a plan's data, which an older manager gives as text. Each reason gets its phrase. */
+/* Each reason in a plan gets its phrase. */
 static json_t *reply_to_json(const ProtobufCMessage *m)
 {
 	if (m->descriptor == &pb__data_list_reply__descriptor)
 		return data_list_to_json((const Pb__DataListReply *)m);
 	if (m->descriptor != &pb__stack_apply_reply__descriptor)
 		return msg_to_json(m);
-	sw_automsg Pb__StackApplyReply *reply = msg_clone(m);
-
-	legacy_complete_reply(reply, /* is_dry_run */ reply->stack_digest != 0);
+	const Pb__StackApplyReply *reply = (const Pb__StackApplyReply *)m;
 	json_t *json = msg_to_json(&reply->base);
 
 	for (size_t i = 0; i < reply->n_plan; i++)

@@ -162,11 +162,6 @@ int action_run(struct waiting *waiting, Pb__ServiceActionRequest *const *request
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = client_call(waiting->client, METHOD_ServiceAction, &requests[i]->base,
 				 &replies[i], err);
-	if (rc == SW_EUNSUPP && task_action_uses_freezer(requests[0]->action))
-		rc = sw_fail(err, SW_EUNSUPP, "pausing a service needs release 0.4 on all nodes");
-	else if (rc == SW_EUNSUPP)
-		rc = sw_fail(err, SW_EUNSUPP,
-			     "stopping and starting a service needs release 0.3 on all nodes");
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = await_reply(waiting, requests[i], replies[i], err);
 	for (size_t i = 0; i < n; i++)

@@ -121,15 +121,6 @@ static int make_prior_changes(const struct deploy *d, struct review *review, str
 	return d->files != NULL ? project_prepare_nodes(d->files, err) : 0;
 }
 
-/* Makes the reply what a leader would have sent if it had made the merge itself. */
-static void add_merge_remarks(Pb__StackApplyReply *reply, const Pb__StackApplyReply *merged)
-{
-	for (size_t i = 0; merged != NULL && i < merged->n_command_warnings; i++)
-		plan_warn_about_command(reply, "%s", merged->command_warnings[i]);
-	for (size_t i = 0; merged != NULL && i < merged->n_notices; i++)
-		msg_add_str(&reply->notices, &reply->n_notices, merged->notices[i]);
-}
-
 static void note_selected_services(struct deploy *d)
 {
 	const Pb__StackSpec *spec = d->project->spec;
@@ -146,12 +137,9 @@ static void note_selected_services(struct deploy *d)
  */
 static int outlast_outage(struct deploy *d, struct sw_error *err)
 {
-	sw_auto(deploy_request) struct deploy_request request = {0};
-
 	if (!d->has_unresolved_image || !deploy_checks_starts(d) || d->intent->is_dry_run)
 		return 0;
-	if (request_make(d, &request, err) != 0)
-		return err->code;
+	sw_auto(deploy_request) struct deploy_request request = request_make(d);
 	sw_auto(review) struct review review = deploy_begin_review(d, &request.message.base);
 
 	if (review_clear_obstacles(&review, err) != 0)
@@ -161,11 +149,10 @@ static int outlast_outage(struct deploy *d, struct sw_error *err)
 
 int deploy_apply(struct deploy *d, struct sw_error *err)
 {
-	sw_auto(deploy_request) struct deploy_request request = {0};
-
-	note_selected_services(d); /* a merge may add those that are only kept */
-	if (outlast_outage(d, err) != 0 || request_make(d, &request, err) != 0)
+	note_selected_services(d);
+	if (outlast_outage(d, err) != 0)
 		return err->code;
+	sw_auto(deploy_request) struct deploy_request request = request_make(d);
 	sw_auto(review) struct review review = deploy_begin_review(d, &request.message.base);
 
 	if (make_prior_changes(d, &review, err) != 0)
@@ -173,12 +160,8 @@ int deploy_apply(struct deploy *d, struct sw_error *err)
 	int rc = d->intent->is_dry_run ? review_plan(&review, &d->reply, err)
 				       : review_apply(&review, &d->reply, err);
 
-	if (rc != 0) {
-		if (request.merged != NULL) /* one of them may explain the refusal */
-			plan_print_remarks(d->out, request.merged);
+	if (rc != 0)
 		return add_position(d, err);
-	}
-	add_merge_remarks(d->reply, request.merged);
 	if (d->intent->is_dry_run)
 		add_risks_of_files(d, d->reply->risk_report);
 	if (d->files != NULL)

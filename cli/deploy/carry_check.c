@@ -122,9 +122,7 @@ static int check_room(const struct carry_check *check, const Pb__CarryList *carr
 	}
 	human_size(needed.n_bytes, needed_text);
 	if (node->room == NULL) {
-		reporter_warn(out,
-			      "%scheck that %s has room for %s. It can't say so itself "
-			      "before it has release 0.5",
+		reporter_warn(out, "%scheck that %s has room for %s. It can't say so itself",
 			      prefix, node->node, needed_text);
 		return 0;
 	}

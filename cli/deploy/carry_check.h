@@ -18,7 +18,7 @@ struct carry_check {
  */
 int carry_check_list(const struct carry_check *check, const Pb__CarryList *carries,
 		     struct sw_error *err) SW_MUST_CHECK;
-/** The same for the copies of a plan, which an older manager does not list. */
+/** The same for the copies of a plan. */
 int carry_check_plan(const struct carry_check *check, const Pb__StackApplyReply *plan,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Fails if a copy of the host path would lack files that its tasks see now. */

@@ -54,7 +54,7 @@ static bool may_hide_containers(const char *error)
 void docker_query_run(struct client *c, const struct reporter *out, struct docker_query *q)
 {
 	const Pb__NodeAdoptReply *first_silent = NULL;
-	struct sw_error ignored; /* a read-only context, or a manager before release 0.3 */
+	struct sw_error ignored; /* as for a read-only context */
 	size_t n_silent = 0;
 
 	assert(q->request != NULL);

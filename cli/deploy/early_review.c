@@ -4,7 +4,6 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "cli/output/question.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 
 static bool is_worth_trying(const struct deploy *d)
@@ -16,8 +15,7 @@ static bool is_worth_trying(const struct deploy *d)
 	/* `compose run` takes its service out of the spec later, so a plan would not be its own yet. */
 	bool has_final_spec = intent->docker.one_off == NULL;
 
-	return may_build && may_ask && has_final_spec &&
-	       format_has(d->facts.format, FEATURE_DEPLOY_INTENTS);
+	return may_build && may_ask && has_final_spec;
 }
 
 /** A dry run of the same deploy. It borrows all but what trial_fini frees. */
@@ -62,16 +60,15 @@ int deploy_review_early(struct deploy *d, struct sw_error *err)
 	if (!is_worth_trying(d))
 		return 0;
 	sw_auto(trial) struct trial trial;
-	sw_auto(deploy_request) struct deploy_request request = {0};
 	struct sw_error ignored; /* the real steps report it, unless it comes from the stand-ins */
 
 	trial_init(&trial, d);
 	if (deploy_build_images(&trial.deploy, &ignored) != 0 ||
 	    trial.deploy.builds.unbuilt_services == NULL)
 		return 0;
-	if (deploy_pin_images(&trial.deploy, &ignored) != 0 ||
-	    request_make(&trial.deploy, &request, &ignored) != 0)
+	if (deploy_pin_images(&trial.deploy, &ignored) != 0)
 		return 0;
+	sw_auto(deploy_request) struct deploy_request request = request_make(&trial.deploy);
 	sw_auto(review) struct review review = deploy_begin_review(d, &request.message.base);
 
 	if (review_preview(&review, err) != 0)

@@ -4,7 +4,6 @@
 #include "base/str.h"
 #include "cli/deploy/request.h"
 #include "proto/compose_rules.h"
-#include "proto/format_features.h"
 #include "proto/grant.h"
 #include "proto/msg.h"
 
@@ -50,10 +49,10 @@ int grants_check(const struct deploy *d, struct sw_error *err)
 	request.spec = spec;
 	request.project = d->files != NULL ? project_get_record(d->files) : NULL;
 	intent.chose_rules = true;
-	if (format_has(d->facts.format, FEATURE_DEPLOY_INTENTS))
-		request.intent = &intent;
+	request.intent = &intent;
 	request.dry_run = true;
-	if (spec->n_services == 0 || request_send(d->client, &request, &reply, &ignored) != 0)
+	if (spec->n_services == 0 ||
+	    client_call(d->client, METHOD_StackApply, &request.base, &reply, &ignored) != 0)
 		return 0;
 	for (size_t i = 0; i < reply->n_missing_grants; i++) {
 		const char *text = reply->missing_grants[i],

@@ -42,8 +42,6 @@ void deploy_restore_release(struct deploy *d);
 int deploy_review_early(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 
 /* read.c */
-/** Brings what the specs depend on up to date, if it is older than `max_age_ms`. */
-int deploy_read_again(struct deploy *d, uint64_t max_age_ms, struct sw_error *err) SW_MUST_CHECK;
 /** The same after the builds, which take time, and move the tags of images. */
 int deploy_read_after_builds(struct deploy *d, struct sw_error *err) SW_MUST_CHECK;
 /** Discards all facts, for another reading of the project. */

@@ -8,7 +8,6 @@
 #include "cli/image/registry_share.h"
 #include "cli/image/route_ports.h"
 #include "proto/container.h"
-#include "proto/format_features.h"
 
 enum build_policy deploy_build_policy(const struct deploy *d)
 {
@@ -24,7 +23,7 @@ bool deploy_only_forecasts_builds(const struct deploy *d)
 
 bool deploy_checks_starts(const struct deploy *d)
 {
-	return deploy_rules(d)->checks_starts && format_has(d->facts.format, FEATURE_START_CHECKS);
+	return deploy_rules(d)->checks_starts;
 }
 
 struct project_terms deploy_project_terms(const struct deploy *d)
@@ -162,9 +161,9 @@ int deploy_prepare(struct deploy *d, struct sw_error *err)
 {
 	if (d->intent->keeps_release)
 		deploy_leave_out_dependencies(d);
-	if (request_fit(d, d->project->spec, err) != 0 || send_files(d, err) != 0 ||
-	    check_early(d, err) != 0 || deploy_hold_databases(d, err) != 0 ||
-	    deploy_review_early(d, err) != 0)
+	request_fit(d, d->project->spec);
+	if (send_files(d, err) != 0 || check_early(d, err) != 0 ||
+	    deploy_hold_databases(d, err) != 0 || deploy_review_early(d, err) != 0)
 		return err->code;
 	if (deploy_build_images(d, err) != 0 || deploy_read_after_builds(d, err) != 0 ||
 	    deploy_pin_images(d, err) != 0)

@@ -7,9 +7,9 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "cli/deploy/request.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/deploy/wait_routes.h"
-#include "proto/deploy/fit.h"
 
 /* The facts that only the stack's ID leads to. */
 enum { SECOND_ROUND = FACT_SERVICES | FACT_TASKS | FACT_ROUTES | FACT_PROBLEMS };
@@ -37,14 +37,12 @@ static unsigned needs_of_specs(const struct deploy *d, const struct facts *known
 	needs |= pull_policy_needs(d->project, d->intent->pull);
 	if (known->lookup != NULL)
 		needs |= FACT_DIGESTS;
-	if (fit_depends_on_nodes(d->project->spec))
+	if (request_fit_depends_on_nodes(d->project->spec))
 		needs |= FACT_NODES;
 	if (d->intent->keeps_release && known->stack != NULL)
 		needs |= FACT_NETWORKS;
 	if (will_check_routes(d, known))
 		needs |= FACT_ROUTES;
-	if (facts_have(known, FACT_FORMAT))
-		needs |= request_needs(d, known->format);
 	return needs;
 }
 
@@ -123,18 +121,13 @@ static void begin_later_facts(struct deploy *d)
 	d->read_ms = sw_mono_ms();
 }
 
-int deploy_read_again(struct deploy *d, uint64_t max_age_ms, struct sw_error *err)
-{
-	if (sw_mono_ms() - d->read_ms >= max_age_ms)
-		begin_later_facts(d);
-	return read_rounds(d, needs_of_specs, latest_facts(d), err);
-}
-
 int deploy_read_after_builds(struct deploy *d, struct sw_error *err)
 {
 	bool tags_have_moved = d->builds.has_built && resolve_depends_on_builds(d->project);
 
-	return deploy_read_again(d, tags_have_moved ? 0 : FACTS_FRESH_MS, err);
+	if (tags_have_moved || sw_mono_ms() - d->read_ms >= FACTS_FRESH_MS)
+		begin_later_facts(d);
+	return read_rounds(d, needs_of_specs, latest_facts(d), err);
 }
 
 void deploy_forget_facts(struct deploy *d)
@@ -147,7 +140,6 @@ void deploy_forget_facts(struct deploy *d)
 struct deploy_state deploy_state_of(const struct facts *facts)
 {
 	return (struct deploy_state){
-		.format = facts->format,
 		.stack_id = facts_stack_id(facts),
 		.services = (const Pb__Service *const *)facts->services.items,
 		.n_services = facts->services.n_items,
@@ -155,6 +147,5 @@ struct deploy_state deploy_state_of(const struct facts *facts)
 		.n_tasks = facts->tasks.n_items,
 		.networks = (const Pb__Network *const *)facts->networks.items,
 		.n_networks = facts->networks.n_items,
-		.port_scope = facts->port_scope,
 	};
 }

@@ -4,18 +4,14 @@
 #include "base/str.h"
 #include "cli/client/dialect.h"
 #include "cli/deploy/internal.h"
-#include "proto/deploy/fit.h"
-#include "proto/deploy/legacy.h"
 #include "proto/deploy/merge.h"
-#include "proto/deploy/optional_settings.h"
-#include "proto/deploy/port_scope.h"
-#include "proto/format_features.h"
+#include "proto/deploy/ungranted_settings.h"
 #include "proto/msg.h"
+#include "proto/replacement.h"
 
 void deploy_request_fini(struct deploy_request *r)
 {
 	msg_cleanup(&r->intent);
-	msg_cleanup(&r->merged);
 }
 
 /* ---- the message ---- */
@@ -84,7 +80,7 @@ static Pb__DeployIntent *make_intent(const struct deploy *d)
 	return intent;
 }
 
-static struct deploy_request make_unmerged(const struct deploy *d)
+struct deploy_request request_make(const struct deploy *d)
 {
 	const struct deploy_intent *wishes = d->intent;
 	struct deploy_request r = {PB__STACK_APPLY_REQUEST__INIT, make_intent(d)};
@@ -110,118 +106,56 @@ static struct deploy_request make_unmerged(const struct deploy *d)
 	return r;
 }
 
-/* ---- older clusters ---- */
-
-static unsigned facts_for_merge(const Pb__StackApplyRequest *request, uint32_t format)
-{
-	const struct merge_needs needs = merge_needs(request, format);
-
-	return FACT_SERVICES | (needs.tasks ? FACT_TASKS : 0) |
-	       (needs.networks ? FACT_NETWORKS : 0) | (needs.port_scope ? FACT_PORT_SCOPE : 0);
-}
-
-unsigned request_needs(const struct deploy *d, uint32_t format)
-{
-	if (format_has(format, FEATURE_DEPLOY_INTENTS))
-		return 0;
-	sw_auto(deploy_request) struct deploy_request r = make_unmerged(d);
-
-	return facts_for_merge(&r.message, format);
-}
-
-static int check_wishes(const struct deploy_intent *intent, uint32_t format, struct sw_error *err)
-{
-	/* An older manager would overlook the wish, and start the containers. */
-	if (intent->no_start && !format_has(format, FEATURE_CREATE_WITHOUT_START))
-		return sw_fail(err, SW_EPRECOND,
-			       "creating containers without a start needs format version 0.4; see "
-			       "\"swarmctl cluster inspect\"");
-	if (intent->carries_data)
-		return format_require(format, FEATURE_CARRY_DATA, "--carry-data", err);
-	return 0;
-}
-
-int request_fit(const struct deploy *d, Pb__StackSpec *spec, struct sw_error *err)
-{
-	const struct facts *facts = deploy_latest_facts(d);
-	struct fit_target target = {.format = facts->format};
-	sw_autostrv char **warnings = NULL;
-
-	for (size_t i = 0; i < facts->nodes.n_items; i++) {
-		const Pb__Node *node = (const Pb__Node *)facts->nodes.items[i];
-
-		target.allows_devices |= node_allows(node->description, "devices");
-	}
-	int rc = fit_stack(spec, target, &warnings, err);
-
-	for (char **text = warnings; text != NULL && *text != NULL; text++)
-		reporter_warn(d->out, "%s", *text);
-	return rc ?: check_wishes(d->intent, facts->format, err);
-}
-
-static int merge_here(struct deploy_request *r, const struct deploy_state *state,
-		      struct sw_error *err)
-{
-	r->merged = msg_new(&pb__stack_apply_reply__descriptor);
-	int rc = merge_with_deployed(&r->message, state, r->merged, err);
-
-	r->message.intent = NULL;
-	return rc;
-}
-
-int request_make(struct deploy *d, struct deploy_request *ret, struct sw_error *err)
-{
-	*ret = make_unmerged(d);
-	if (format_has(d->facts.format, FEATURE_DEPLOY_INTENTS))
-		return 0;
-	/* Whole specs are sent back in these cases, and an old one would undo somebody's change. */
-	bool returns_specs =
-		ret->message.n_unselected > 0 || d->intent->recreate == PB__RECREATE__RECREATE_NONE;
-
-	if (deploy_read_again(d, returns_specs ? 0 : UINT64_MAX, err) != 0)
-		return err->code;
-	const struct deploy_state state = deploy_state_of(deploy_latest_facts(d));
-
-	if (merge_here(ret, &state, err) != 0)
-		return err->code;
-	fit_ports(ret->message.spec, state.format);
-	return 0;
-}
-
 int request_merge_now(struct deploy *d, struct sw_error *err)
 {
-	sw_auto(deploy_request) struct deploy_request r = make_unmerged(d);
+	sw_auto(deploy_request) struct deploy_request r = request_make(d);
 	sw_auto(facts) struct facts facts = {.stack_name = d->project->name};
-	unsigned needs = facts_for_merge(&r.message, newest_supported_format);
+	sw_automsg Pb__StackApplyReply *merged = msg_new(&pb__stack_apply_reply__descriptor);
+	const struct merge_needs needs = merge_needs(&r.message);
+	unsigned wanted = FACT_SERVICES | (needs.tasks ? FACT_TASKS : 0) |
+			  (needs.networks ? FACT_NETWORKS : 0);
 
-	if (facts_read(d->client, needs & ~(unsigned)FACT_PORT_SCOPE, &facts, err) != 0)
+	if (facts_read(d->client, wanted, &facts, err) != 0)
 		return err->code;
 	const struct deploy_state state = deploy_state_of(&facts);
 
-	if (merge_here(&r, &state, err) != 0)
+	if (merge_with_deployed(&r.message, &state, merged, err) != 0)
 		return err->code;
-	for (size_t i = 0; i < r.merged->n_warnings; i++)
-		reporter_warn(d->out, "%s", r.merged->warnings[i]);
+	for (size_t i = 0; i < merged->n_warnings; i++)
+		reporter_warn(d->out, "%s", merged->warnings[i]);
 	return 0;
 }
 
-int request_fit_one_off(const struct deploy *d, Pb__ServiceSpec *spec, struct sw_error *err)
-{
-	sw_automsg Pb__PortScope *scope = NULL;
+/* ---- fitting the specs to the cluster ---- */
 
-	/* The scope has been read only for such managers. */
-	if (port_scope_read(deploy_latest_facts(d)->port_scope, d->project->name, &scope, err) != 0)
-		return err->code;
-	if (scope != NULL)
-		port_scope_apply(scope, spec);
-	return 0;
+static bool may_lose_settings(const Pb__ServiceSpec *s)
+{
+	return rules_of_service(s)->drops_ungranted_settings &&
+	       ungranted_settings_are_possible(s->task);
 }
 
-int request_send(struct client *c, const Pb__StackApplyRequest *request, Pb__StackApplyReply **ret,
-		 struct sw_error *err)
+bool request_fit_depends_on_nodes(const Pb__StackSpec *spec)
 {
-	if (client_call(c, METHOD_StackApply, &request->base, ret, err) != 0)
-		return err->code;
-	legacy_complete_reply(*ret, request->dry_run);
-	return 0;
+	for (size_t i = 0; i < spec->n_services; i++)
+		if (may_lose_settings(spec->services[i]))
+			return true;
+	return false;
+}
+
+void request_fit(const struct deploy *d, Pb__StackSpec *spec)
+{
+	const struct facts *facts = deploy_latest_facts(d);
+	struct setting_grants grants = {0};
+
+	for (size_t i = 0; i < facts->nodes.n_items; i++)
+		setting_grants_add(&grants, ((const Pb__Node *)facts->nodes.items[i])->description);
+	for (size_t i = 0; i < spec->n_services; i++) {
+		Pb__ServiceSpec *s = spec->services[i];
+		sw_autostrv char **warnings =
+			may_lose_settings(s) ? ungranted_settings_drop(s->task, grants) : NULL;
+
+		for (char **text = warnings; text != NULL && *text != NULL; text++)
+			reporter_warn(d->out, "service %s: %s", s->name, *text);
+		spec_fit_omitted_keys(s, facts->format);
+	}
 }

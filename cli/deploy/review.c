@@ -9,7 +9,6 @@
 #include "cli/output/question.h"
 #include "cli/output/risks.h"
 #include "cli/output/two_sets.h"
-#include "proto/deploy/legacy.h"
 #include "proto/deploy/risk.h"
 #include "proto/msg.h"
 
@@ -56,10 +55,7 @@ static int call_leader(struct review *r, bool is_dry_run, Pb__StackApplyReply **
 		((Pb__StackRollbackRequest *)r->request)->dry_run = is_dry_run;
 		((Pb__StackRollbackRequest *)r->request)->risk_terms = r->terms;
 	}
-	if (client_call(r->client, method, r->request, reply, err) != 0)
-		return err->code;
-	legacy_complete_reply(*reply, is_dry_run);
-	return 0;
+	return client_call(r->client, method, r->request, reply, err);
 }
 
 static bool has_wishes(const Pb__RiskReport *report)

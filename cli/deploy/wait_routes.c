@@ -26,12 +26,7 @@ static int fetch_routes(struct waiting *waiting, uint64_t stack_id, uint64_t ser
 
 	request.stack_id = stack_id;
 	request.service_id = service_id;
-	int rc = client_call(waiting->client, METHOD_HttpList, &request.base, ret, err);
-
-	if (rc != SW_EUNSUPP)
-		return rc;
-	*ret = msg_new(&pb__http_list_reply__descriptor); /* release 0.1 serves no routes */
-	return 0;
+	return client_call(waiting->client, METHOD_HttpList, &request.base, ret, err);
 }
 
 /* ---- before the change ---- */

@@ -8,8 +8,7 @@
 #include "cli/output/output.h"
 #include "proto/container.h"
 #include "proto/container/compose_container.h"
-#include "proto/deploy/optional_settings.h"
-#include "proto/format_features.h"
+#include "proto/deploy/ungranted_settings.h"
 #include "proto/task_state.h"
 
 #include <errno.h>
@@ -62,26 +61,16 @@ static const Pb__Task *await_container_creation(struct request *r, uint64_t serv
 	return request_can_continue(r) ? t : NULL;
 }
 
-static uint32_t await_format_version(struct request *r)
-{
-	const Pb__ClusterReply *reply = await_cluster(r);
-
-	return reply != NULL ? format_version_of_cluster(reply->cluster) : 0;
-}
-
-static void drop_unsupported_settings(struct request *r, Pb__TaskSpec *task, uint32_t format,
-				      json_t *warnings)
+static void drop_ungranted_settings(struct request *r, Pb__TaskSpec *task, json_t *warnings)
 {
 	const Pb__InfoReply *host = await_host_info(r, /* with_description */ true);
-	struct optional_support support;
+	struct setting_grants grants = {0};
 	sw_autostrv char **texts = NULL;
 
 	if (host == NULL)
 		return;
-	support.new_format = format_has(format, FEATURE_OPTIONAL_SETTINGS);
-	support.device_rules = node_allows(host->description, "devices");
-	support.unconfined = node_allows(host->description, "unconfined");
-	texts = optional_settings_drop(task, support);
+	setting_grants_add(&grants, host->description);
+	texts = ungranted_settings_drop(task, grants);
 	for (char **text = texts; text != NULL && *text != NULL; text++)
 		json_array_append_new(warnings, json_string(*text));
 }
@@ -160,31 +149,11 @@ void refuse_network_of_service(struct request *r, const char *ref)
 		ref);
 }
 
-/* Before format 0.6, the managers bind the container to a task that has started (Anchor). */
-static void add_network_anchor(struct request *r, Pb__TaskSpec *spec, const Pb__Container *owner,
-			       const char *ref)
-{
-	Pb__Anchor *anchor;
-
-	if (owner == NULL || owner->state != PB__CONTAINER_STATE__CONTAINER_RUNNING) {
-		sw_fail(&r->err, owner != NULL ? SW_EPRECOND : SW_EINVAL,
-			"cannot join network namespace of a non running container: %.100s; start "
-			"it "
-			"first, or upgrade the cluster to format version 0.6",
-			ref);
-		return;
-	}
-	anchor = msg_new(&pb__anchor__descriptor);
-	anchor->service = sw_strdup(owner->assignment->service_name);
-	anchor->network = true;
-	msg_add(&spec->anchors, &spec->n_anchors, anchor);
-}
-
 /*
  * Handles "--network container:NAME". That container need not exist before the start. As in Docker,
  * one that does is remembered by its ID, so that it may be renamed.
  */
-static void add_network_owner(struct request *r, Pb__TaskSpec *spec, uint32_t format)
+static void add_network_owner(struct request *r, Pb__TaskSpec *spec)
 {
 	const char *ref =
 		sw_skip_prefix(json_text_at_path(r->body, "HostConfig.NetworkMode"), "container:");
@@ -200,8 +169,6 @@ static void add_network_owner(struct request *r, Pb__TaskSpec *spec, uint32_t fo
 		sw_fail(&r->err, SW_EINVAL, "invalid network mode: expected container:NAME");
 	else if (owner != NULL && owner->revision->task->standalone == NULL)
 		refuse_network_of_service(r, ref);
-	else if (!format_has(format, FEATURE_NETWORK_OWNERS))
-		add_network_anchor(r, spec, owner, ref);
 	else if (owner != NULL)
 		msg_set_str(&spec->standalone->network_owner,
 			    container_id_of(owner->assignment->task).text);
@@ -327,41 +294,22 @@ void containers_create(struct request *r)
 			"config cannot be empty in order to create a container");
 	check_requested_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
-	uint32_t format = await_format_version(r);
-	bool stores_details = format_has(format, FEATURE_CONTAINER_DETAILS);
-
-	/*
-	 * To replace a container, Compose creates a new one, removes the old one, and then renames
-	 * the new one. If that last step would fail, we fail now, before the old container is lost.
-	 */
-	if (request_can_continue(r) && !format_has(format, FEATURE_CONTAINER_CHANGES) &&
-	    json_object_get(json_at_path(r->body, "Labels"), "com.docker.compose.replace") != NULL)
-		sw_fail(&r->err, SW_EUNSUPP,
-			"replacing a container needs format version 0.2: see \"swarmctl cluster "
-			"inspect\"");
 	if ((host = await_host_info(r, /* with_description */ false)) == NULL ||
-	    docker_parse_container(r->body,
-				   &(struct docker_create_context){name, image, host->node_id,
-								   warnings, stores_details},
-				   &req->spec, &r->err) != 0 ||
+	    docker_parse_container(
+		    r->body, &(struct docker_create_context){name, image, host->node_id, warnings},
+		    &req->spec, &r->err) != 0 ||
 	    check_new_container(req->spec->task->container, &r->err) != 0)
 		return;
-	if (format_has(format, FEATURE_CONSOLE_SIZE))
-		read_console_size(r->body, req->spec->task->container);
+	read_console_size(r->body, req->spec->task->container);
 	add_volumes_from(r, req->spec->task->container);
-	add_network_owner(r, req->spec->task, format);
+	add_network_owner(r, req->spec->task);
 	choose_ports_from_ranges(r, req->spec);
 	const char *logs_warning = container_docker_logs_warning(req->spec->task->container);
 
 	if (logs_warning != NULL)
 		json_array_append_new(warnings, json_string(logs_warning));
-	const char *recursion_warning =
-		optional_settings_drop_recursion(req->spec->task->container, format);
-
-	if (recursion_warning != NULL)
-		json_array_append_new(warnings, json_string(recursion_warning));
-	if (optional_settings_present(req->spec->task))
-		drop_unsupported_settings(r, req->spec->task, format, warnings);
+	if (ungranted_settings_are_possible(req->spec->task))
+		drop_ungranted_settings(r, req->spec->task, warnings);
 	run_reply = await_rpc(r, METHOD_ServiceRun, req);
 	if (r->err.code == SW_EEXIST)
 		sw_wrap(&r->err,

@@ -42,7 +42,7 @@ struct program {
 	struct sw_timer idle_timer, malloc_trim_timer;
 	uint64_t idle_timeout_ms; /* how long to wait without a client before exiting */
 	unsigned max_connections; /* of each socket */
-	bool can_report;          /* an agent before release 0.6 passes no REPORT_FD */
+	bool can_report;          /* REPORT_FD is the agent's socket */
 	uint64_t next_report_ms;  /* on the event loop's clock */
 };
 

@@ -54,11 +54,6 @@ void registry_save_credentials_from_request(struct request *r, const char *image
 	spec.auth = auth;
 	req.spec = &spec;
 	await_rpc(r, METHOD_RegistrySet, &req);
-	if (registry_login_needs_host_name(&r->err)) {
-		request_ignore_error(r, SW_EINVAL);
-		spec.name = host;
-		await_rpc(r, METHOD_RegistrySet, &req);
-	}
 }
 
 static json_t *platforms_to_json(const Pb__ResolvedImage *image)

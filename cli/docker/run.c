@@ -14,7 +14,6 @@
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/container/compose_container.h"
-#include "proto/format_features.h"
 #include "proto/volume_name.h"
 
 /* ---- start and stop ---- */
@@ -70,22 +69,17 @@ static const Pb__Task *find_successor(const struct object_list *tasks, const Pb_
 
 /*
  * A client that knows the container by its ID would go on to ask about the old one, and take the
- * last run's exit code for this one's. Before format 0.6, every such start makes a new container.
+ * last run's exit code for this one's.
  */
 static void require_same_container(struct request *r, const Pb__Task *t, const Pb__Task *successor)
 {
 	if (container_first_task_id(successor) == container_first_task_id(t) ||
 	    !container_id_has_prefix(container_first_task_id(t), r->name_from_url))
 		return;
-	const Pb__ClusterReply *reply = await_cluster(r);
-
-	if (reply != NULL &&
-	    format_has(format_version_of_cluster(reply->cluster), FEATURE_LASTING_IDS))
-		sw_fail(&r->err, SW_EPRECOND,
-			"container %.12s was recreated, because its service has changed or its "
-			"node "
-			"can't run it: %.12s has been started instead",
-			container_id_of(t).text, container_id_of(successor).text);
+	sw_fail(&r->err, SW_EPRECOND,
+		"container %.12s was recreated, because its service has changed or its node "
+		"can't run it: %.12s has been started instead",
+		container_id_of(t).text, container_id_of(successor).text);
 }
 
 #define AWAITED_RUN "the managers to start the container again, but the request stands"
@@ -119,8 +113,6 @@ static void await_next_run(struct request *r, const Pb__Container *c)
 	const Pb__Task *t = c->assignment->task;
 
 	if (await_is_manager(r) && !await_successor(r, t))
-		return;
-	if (!format_has(c->assignment->format_version, FEATURE_LASTING_IDS))
 		return;
 	const Pb__Container *next = find_local_container_named(r, container_id_of(t).text);
 

@@ -13,7 +13,6 @@
 #include "cli/output/output.h"
 #include "proto/container/secret_env.h"
 #include "proto/enum_names.h"
-#include "proto/format_features.h"
 #include "proto/task_state.h"
 
 bool service_is_visible(const Pb__Service *s)
@@ -139,26 +138,6 @@ void services_inspect(struct request *r)
 	reply_json(r, 200, j);
 }
 
-static void drop_written_before_its_format(struct request *r, Pb__ServiceSpec *spec)
-{
-	const Pb__ClusterReply *reply = *spec->written != 0 ? await_cluster(r) : NULL;
-
-	if (reply != NULL &&
-	    !format_has(format_version_of_cluster(reply->cluster), FEATURE_WRITTEN_VALUES))
-		msg_set_str(&spec->written, "");
-}
-
-/* A manager of an earlier release would mount such a secret as a file. */
-static void require_format_of_secret_env(struct request *r, const Pb__ServiceSpec *spec)
-{
-	const Pb__ClusterReply *reply =
-		secret_env_is_used(spec->task->container) ? await_cluster(r) : NULL;
-
-	if (reply != NULL)
-		(void)!format_require(format_version_of_cluster(reply->cluster), FEATURE_SECRET_ENV,
-				      "SecretEnv", &r->err);
-}
-
 static void reply_id_and_warnings(struct request *r, int status, const Pb__ServiceSpec *spec,
 				  const Pb__IdReply *reply)
 {
@@ -185,8 +164,6 @@ void services_create(struct request *r)
 		req->spec->name = cli_generate_name(req->spec->task->container->image);
 	registry_save_credentials_from_request(r, req->spec->task->container->image);
 	platforms_attribute_to_image(r, req->spec->task, NULL);
-	drop_written_before_its_format(r, req->spec);
-	require_format_of_secret_env(r, req->spec);
 	reply_id_and_warnings(r, 201, req->spec, await_rpc(r, METHOD_ServiceCreate, req));
 }
 
@@ -205,8 +182,6 @@ void services_update(struct request *r)
 	    docker_parse_service(r->body, s->spec, &r->json_context, &req->spec, &r->err) == 0) {
 		registry_save_credentials_from_request(r, req->spec->task->container->image);
 		platforms_attribute_to_image(r, req->spec->task, s->spec->task);
-		drop_written_before_its_format(r, req->spec);
-		require_format_of_secret_env(r, req->spec);
 	}
 	reply_id_and_warnings(r, 200, req->spec, await_rpc(r, METHOD_ServiceUpdate, req));
 }

@@ -7,7 +7,6 @@
 #include "base/text.h"
 #include "cli/image/build_exchange.h"
 #include "cli/image/build_progress.h"
-#include "proto/format_features.h"
 #include "proto/image/image_owner.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
@@ -259,23 +258,6 @@ static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 	return 0;
 }
 
-/* Older managers would pass the agent on to any worker. */
-static int check_managers_guard_ssh(struct client *c, const struct build_request *b,
-				    struct sw_error *err)
-{
-	const Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__ClusterReply *r = NULL;
-
-	if (!b->via_manager || b->start->n_ssh_ids == 0)
-		return 0;
-	int rc = client_call(c, METHOD_ClusterGet, &request.base, &r, err);
-
-	if (rc != 0)
-		return rc;
-	return format_require(format_version_of_cluster(r->cluster), FEATURE_BUILD_SSH,
-			      "ssh in builds", err);
-}
-
 int build_run_with_observer(struct client *client, struct build_request *b,
 			    const struct build_observer *observer, Pb__ImageSummary **ret,
 			    struct sw_error *err)
@@ -283,8 +265,6 @@ int build_run_with_observer(struct client *client, struct build_request *b,
 	sw_automsg Pb__ImageSummary *image = NULL;
 	int rc = read_source_date_epoch(b->start, err);
 
-	if (rc == 0)
-		rc = check_managers_guard_ssh(client, b, err);
 	if (rc == 0)
 		rc = build_exchange_run(client, b, observer, &image, err);
 	if (rc != 0)

@@ -44,7 +44,6 @@ struct exchange {
 	Pb__BuildCheck *check; /* NULL for a real build */
 	const struct build_observer *observer;
 	enum phase phase, phase_after_ssh;
-	bool is_old_builder;               /* it can't say what it needs, so it gets everything */
 	size_t context_index, entry_index; /* the position of the next file list entry to send */
 	struct missing_file *missing;
 	size_t n_missing, cap_missing;
@@ -303,10 +302,7 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 
 	switch (ex->phase) {
 	case SEND_START:
-		if (ex->is_old_builder)
-			start_thread(ex, SCAN, scan_contexts);
-		else
-			ex->phase = SEND_QUERY;
+		ex->phase = SEND_QUERY;
 		ex->request.start = ex->build->start;
 		return set_next_request(ex, PB__BUILD_REQUEST__PART_START, ret);
 	case SEND_QUERY:
@@ -440,8 +436,8 @@ static void exchange_free(struct exchange *ex)
 }
 
 static int call_builder(struct client *client, struct build_request *b, Pb__BuildCheck *check,
-			const struct build_observer *observer, bool *is_old_builder,
-			Pb__BuildEvent **ret, struct sw_error *err)
+			const struct build_observer *observer, Pb__BuildEvent **ret,
+			struct sw_error *err)
 {
 	const struct client_stream_ops ops = {
 		.on_message = build_on_event,
@@ -456,7 +452,6 @@ static int call_builder(struct client *client, struct build_request *b, Pb__Buil
 	ex->observer = observer;
 	ex->build = b;
 	ex->check = check;
-	ex->is_old_builder = *is_old_builder;
 	ex->fd = -1;
 	ex->ssh_message.max = BUILD_SSH_MESSAGE_MAX_BYTES;
 	pb__build_request__init(&ex->request);
@@ -470,35 +465,10 @@ static int call_builder(struct client *client, struct build_request *b, Pb__Buil
 		*err = ex->err;
 		rc = err->code;
 	}
-	/* This is how releases before 0.4 refuse the query, before they have done anything. */
-	*is_old_builder = rc == SW_EINVAL && ex->phase == AWAIT_PATHS &&
-			  (sw_ends_with(err->msg, "an empty build message") ||
-			   sw_ends_with(err->msg, "an empty part of a build"));
 	if (rc == 0)
 		*ret = take_ptr(&ex->result);
 	exchange_free(ex);
 	return rc;
-}
-
-static int call_builder_of_any_release(struct client *client, struct build_request *b,
-				       const struct build_observer *observer, Pb__BuildEvent **ret,
-				       struct sw_error *err)
-{
-	bool is_old_builder = false;
-	int rc = call_builder(client, b, /* check */ NULL, observer, &is_old_builder, ret, err);
-
-	if (!is_old_builder)
-		return rc;
-	for (size_t i = 0; i < b->start->n_contexts; i++) {
-		if (*b->start->contexts[i]->git != 0)
-			return sw_fail(err, SW_EUNSUPP,
-				       "the node's release can't build from a git repository: "
-				       "upgrade it, or clone the repository first");
-		if (*b->start->contexts[i]->image == 0)
-			b->files[i].patterns = sw_strv_add(b->files[i].patterns, "");
-	}
-	*err = (struct sw_error){0};
-	return call_builder(client, b, /* check */ NULL, observer, &is_old_builder, ret, err);
 }
 
 int build_exchange_run(struct client *client, struct build_request *b,
@@ -506,7 +476,7 @@ int build_exchange_run(struct client *client, struct build_request *b,
 		       struct sw_error *err)
 {
 	sw_automsg Pb__BuildEvent *result = NULL;
-	int rc = call_builder_of_any_release(client, b, observer, &result, err);
+	int rc = call_builder(client, b, /* check */ NULL, observer, &result, err);
 
 	if (result != NULL)
 		*ret = take_ptr(&result->image);
@@ -518,11 +488,8 @@ int build_exchange_check(struct client *client, struct build_request *b, Pb__Bui
 			 struct sw_error *err)
 {
 	sw_automsg Pb__BuildEvent *result = NULL;
-	bool is_old_builder = false;
-	int rc = call_builder(client, b, check, observer, &is_old_builder, &result, err);
+	int rc = call_builder(client, b, check, observer, &result, err);
 
-	if (is_old_builder)
-		return sw_fail(err, SW_EUNSUPP, "the builder's release can't compare sources");
 	if (result != NULL)
 		*ret = take_ptr(&result->forecast);
 	return rc;

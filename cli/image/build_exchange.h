@@ -3,11 +3,11 @@
 
 #include "cli/image/build.h"
 
-/** Runs the build, with a builder of this or an earlier release. The caller frees *ret. */
+/** Runs the build. The caller frees *ret. */
 int build_exchange_run(struct client *client, struct build_request *b,
 		       const struct build_observer *observer, Pb__ImageSummary **ret,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Sends `check` instead of the query for paths, and never tries again as a build. */
+/** Sends `check` instead of the query for paths. */
 int build_exchange_check(struct client *client, struct build_request *b, Pb__BuildCheck *check,
 			 const struct build_observer *observer, Pb__BuildForecast **ret,
 			 struct sw_error *err) SW_MUST_CHECK;

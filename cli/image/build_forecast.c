@@ -9,7 +9,6 @@
 #include "base/str.h"
 #include "cli/image/build_order.h"
 #include "cli/image/resolve.h"
-#include "proto/format_features.h"
 #include "proto/image/image_owner.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
@@ -84,9 +83,6 @@ bool forecast_without_builder(struct service_image *image)
 		obstacle = "a read-only context may not compare sources";
 	else if (p->terms->asks_no_builder)
 		obstacle = "no builder was asked";
-	else if (!format_has(p->facts->format, FEATURE_BUILD_CHECKS))
-		obstacle = "comparing sources needs format version 0.5 (see \"swarmctl cluster "
-			   "inspect\")";
 	if (obstacle == NULL)
 		return false;
 	if (find_deployed_name(image) == NULL && find_earlier_image(image) == NULL)

@@ -12,8 +12,7 @@ struct project {
 	struct compose_result *stack;
 	const struct build_terms *terms;
 	const struct facts *facts;
-	struct inventory inventory; /* borrowed from the facts */
-	bool has_owners; /* the cluster's format records them, and its managers choose builders well */
+	struct inventory inventory;   /* borrowed from the facts */
 	bool via_manager;             /* otherwise this node builds */
 	struct service_image *images; /* one for each of stack->builds */
 };

@@ -9,7 +9,6 @@
 #include "cli/image/build_order.h"
 #include "cli/image/build_services.h"
 #include "cli/image/resolve.h"
-#include "proto/format_features.h"
 #include "proto/image/image_owner.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
@@ -51,13 +50,6 @@ static const char *digest_of(const struct service_image *image)
 }
 
 /* ---- one build ---- */
-
-static char *name_for_extra_args(const char *image)
-{
-	sw_autofree char *full_name = image_full_name(image);
-
-	return sw_asprintf("%s" IMAGE_EXTRA_ARGS_SUFFIX, full_name);
-}
 
 /* Copies the settings of a service's `build:` section into the request. */
 static void fill_request(struct build_request *request, const struct compose_build *section)
@@ -190,12 +182,9 @@ static bool is_on_record(const struct inventory *inventory, const char *image_id
 	       old->has_extra_args == owner->has_extra_args;
 }
 
-/* Managers before release 0.4 know nothing of caches, so they are told the last builder. */
-static void describe_builder(const struct service_image *image, const Pb__Image *previous,
-			     Pb__BuildStart *start)
+static void describe_builder(const struct service_image *image, Pb__BuildStart *start)
 {
 	const struct project *p = image->project;
-	const Pb__Node *node = inventory_find_holder(&p->inventory, previous);
 
 	for (size_t i = 0; i < p->stack->spec->n_services; i++) {
 		const Pb__ServiceSpec *s = p->stack->spec->services[i];
@@ -203,12 +192,7 @@ static void describe_builder(const struct service_image *image, const Pb__Image 
 		if (sw_streq(s->name, image->section->service) && s->task->placement != NULL)
 			start->placement = msg_clone_of(Pb__Placement, s->task->placement);
 	}
-	if (p->has_owners)
-		start->owner = make_owner(image, image->section->has_extra_args);
-	else if (node != NULL && node->spec != NULL && node->description != NULL &&
-		 node_task_fault(node->description) == NULL &&
-		 node->spec->availability == PB__AVAILABILITY__ACTIVE)
-		msg_set_str(&start->node, sw_id_format(node->id).text);
+	start->owner = make_owner(image, image->section->has_extra_args);
 }
 
 static Pb__DeployTurn *turn_of(const struct project *p)
@@ -227,7 +211,7 @@ static int record_owner(const struct service_image *image, struct client *c, boo
 	request.image_id = image->built != NULL ? image->built->id : image->existing->image_id;
 	request.owner = owner;
 	request.turn = turn_of(p);
-	if (!p->has_owners || is_on_record(&p->inventory, request.image_id, owner))
+	if (is_on_record(&p->inventory, request.image_id, owner))
 		return 0;
 	return client_call(c, METHOD_ImageAddNames, &request.base, &reply, err);
 }
@@ -241,15 +225,10 @@ static int make_request(const struct service_image *image, struct build_request 
 	const Pb__Image *previous = inventory_find_image(&p->inventory, section->image);
 
 	fill_request(request, section);
-	if (section->has_extra_args && !p->has_owners) {
-		sw_autofree char *name = name_for_extra_args(section->image);
-
-		build_append_string(&request->start->tags, &request->start->n_tags, name);
-	}
 	request->via_manager = p->via_manager;
 	request->known_image = image->shares_name ? NULL : previous;
 	if (request->via_manager)
-		describe_builder(image, previous, request->start);
+		describe_builder(image, request->start);
 	if (previous != NULL && request->start->owner != NULL &&
 	    !is_on_record(&p->inventory, previous->image_id, request->start->owner))
 		request->known_image = NULL;
@@ -471,7 +450,6 @@ int build_stack_images(struct client *c, struct reporter *out, const struct fact
 {
 	if (stack->n_builds == 0)
 		return 0;
-	bool has_owners = format_has(facts->format, FEATURE_IMAGE_OWNERS);
 	sw_auto(project) struct project p = {
 		.client = c,
 		.out = out,
@@ -479,8 +457,7 @@ int build_stack_images(struct client *c, struct reporter *out, const struct fact
 		.terms = terms,
 		.facts = facts,
 		.inventory = {facts->images, facts->nodes},
-		.has_owners = has_owners,
-		.via_manager = client_is_remote(c) || (has_owners && facts->nodes.n_items > 1),
+		.via_manager = client_is_remote(c) || facts->nodes.n_items > 1,
 		.images = sw_new_n(struct service_image, stack->n_builds),
 	};
 	/* Compose's own `up` builds no more than its other commands, so its users expect nothing else. */

@@ -241,7 +241,7 @@ bool pull_policy_has_image(const struct facts *facts, const struct compose_resul
 	/* A task that finds its digest on the node pulls nothing, so no node need have the tag. */
 	if (find_tag(&c, name) != NULL || (named != NULL && named->n_nodes > 0))
 		return true;
-	/* A limited operator gets no record of tags, and an older format has none. */
+	/* A limited operator gets no record of tags, and images from before format 0.5 have none. */
 	bool lacks_records = facts->tags.n_items == 0;
 
 	return lacks_records && deployed != NULL && image_is_pinned(deployed) &&

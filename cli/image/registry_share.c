@@ -36,8 +36,6 @@ static int share_login(struct client *c, const char *host, char *const *names, s
 		if (path != NULL && (*path == 0 || *path == '/'))
 			rc = store_login(c, *names, auth, err);
 	}
-	if (rc != 0 && registry_login_needs_host_name(err))
-		rc = store_login(c, host, auth, err);
 	sw_wipe(auth, strlen(auth));
 	return rc;
 }

@@ -38,9 +38,8 @@ static int ask_for_port(struct client *client, char *image, uint32_t *ret, struc
 	if (found == NULL || !found->has_ports)
 		return sw_fail(err, SW_ENOTFOUND,
 			       "can't tell which ports image %s exposes (%.300s)", name,
-			       found != NULL && *found->error != 0
-				       ? found->error
-				       : "that needs release 0.3 on the nodes");
+			       found != NULL && *found->error != 0 ? found->error
+								   : "no node has answered");
 	if (found->n_tcp_ports == 0)
 		return sw_fail(err, SW_EINVAL, "image %s exposes no TCP port", name);
 	*ret = found->tcp_ports[0];

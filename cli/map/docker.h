@@ -113,7 +113,6 @@ struct docker_create_context {
 	const json_t *image; /* from docker_image_json */
 	uint64_t node_id;
 	json_t *warnings; /* an array that receives a message for each setting that has no effect */
-	bool stores_details; /* the cluster has FEATURE_CONTAINER_DETAILS */
 };
 /**
  * Converts the body of POST /containers/create to a service spec. The service has a single task,

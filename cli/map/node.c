@@ -11,7 +11,6 @@
 #include "cli/map/map.h"
 #include "cli/map/written.h"
 #include "proto/enum_names.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 
 /* Docker uses Go's architecture names in /version, and the kernel's names elsewhere. */
@@ -199,7 +198,7 @@ int docker_parse_cluster_spec(const json_t *j, Pb__Cluster *c, struct sw_error *
 						    NULL};
 	int rc = map_from_json(&cluster_spec_map, j, c, err);
 
-	if (rc != 0 || !format_has(format_version_of_cluster(c), FEATURE_WRITTEN_VALUES))
+	if (rc != 0)
 		return rc;
 	sw_autojson json_t *shown =
 		map_to_json(&cluster_spec_map, c, &(struct docker_json_context){0});

@@ -379,14 +379,8 @@ static int read_networks(const json_t *json, const struct docker_create_context 
 		if (add_network(s, name, settings, warnings, err) != 0)
 			return sw_wrap(err, "network %s", name);
 	}
-	if (s->task->n_networks > 0 && json_object_get(endpoints, "bridge") != NULL) {
-		if (context->stores_details)
-			s->task->standalone->bridge = PB__BRIDGE_USE__BRIDGE_CONNECTED;
-		else
-			warn_about_paths(
-				(char *[]){"the network bridge beside other networks", NULL},
-				warnings);
-	}
+	if (s->task->n_networks > 0 && json_object_get(endpoints, "bridge") != NULL)
+		s->task->standalone->bridge = PB__BRIDGE_USE__BRIDGE_CONNECTED;
 	return s->task->n_networks == 0 ? add_network(s, mode, NULL, warnings, err) : 0;
 }
 
@@ -477,8 +471,7 @@ int docker_parse_container(const json_t *json, const struct docker_create_contex
 
 	warn_about_paths(unread, context->warnings);
 	docker_warn_about_task(t, context->warnings);
-	if (context->stores_details)
-		t->standalone->written = written_from_request(json, unread);
+	t->standalone->written = written_from_request(json, unread);
 	return read_ports(json, context->image, s, err);
 }
 

@@ -107,33 +107,6 @@ static void warn_about_problems(struct waiting *waiting, const struct watch *obs
 			     n - WARNINGS_MAX);
 }
 
-/* A manager before release 0.5 lists no problems, so this one is looked for here. */
-static void warn_about_kept_ports(struct waiting *waiting, const struct ordered_map *services,
-				  const struct object_list *nodes)
-{
-	size_t n_kept = 0;
-
-	for (size_t i = 0; i < nodes->n_items; i++) {
-		const Pb__NodeDescription *d = ((const Pb__Node *)nodes->items[i])->description;
-
-		for (size_t k = 0; d != NULL && k < d->n_kept_ports; k++) {
-			const Pb__KeptPort *kept = d->kept_ports[k];
-			const Pb__Service *s =
-				ordered_map_get(services, ordered_map_id_key(kept->service_id));
-
-			if (s == NULL || !waiting_has_changed(waiting, s->spec->name) ||
-			    n_kept++ >= WARNINGS_MAX)
-				continue;
-			sw_autofree char *text = kept_port_describe(kept, d->hostname);
-
-			waiting_warn(waiting, "service %s: %s", s->spec->name, text);
-		}
-	}
-	if (n_kept > WARNINGS_MAX)
-		waiting_warn(waiting, "programs on the hosts keep %zu more ports",
-			     n_kept - WARNINGS_MAX);
-}
-
 void aftermath_warn_about_tasks(struct waiting *waiting, const struct watch *observed)
 {
 	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
@@ -169,19 +142,13 @@ int aftermath_report(struct waiting *waiting, const struct watch *observed, uint
 			      lacks_nodes && prints_addresses, &read, err);
 	const Pb__ExplainReply *explanation =
 		problem_facts != NULL ? problem_facts->problems : read.explanation;
-	bool lists_problems = explanation != NULL && explanation->lists_problems;
 
-	/* Without addresses to print, the nodes are needed only to stand in for the problems. */
-	if (rc == 0 && lacks_nodes && !prints_addresses && !lists_problems)
-		rc = client_list_all(waiting->client, PB__KIND__KIND_NODE, &read.nodes, err);
 	if (rc != 0)
 		return sw_wrap(err, "the tasks are running, but their ports can't be checked");
 	const struct object_list *nodes = node_facts != NULL ? &node_facts->nodes : &read.nodes;
 
-	if (lists_problems)
+	if (explanation != NULL)
 		warn_about_problems(waiting, observed, explanation, began_ms);
-	else
-		warn_about_kept_ports(waiting, &observed->services, nodes);
 	if (prints_addresses)
 		addresses_print(waiting->out, observed, nodes);
 	return 0;

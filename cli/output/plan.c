@@ -159,7 +159,7 @@ static void print_item(FILE *f, const Pb__PlanItem *item, bool shows_env)
 	}
 }
 
-void plan_print_remarks(const struct reporter *out, const Pb__StackApplyReply *r)
+static void print_remarks(const struct reporter *out, const Pb__StackApplyReply *r)
 {
 	print_lines(out->err, r->notices, r->n_notices);
 	print_warnings(out, r->warnings, r->n_warnings);
@@ -169,7 +169,7 @@ void plan_print(const struct reporter *out, const Pb__StackApplyReply *r, struct
 {
 	uint64_t n_tasks = 0;
 
-	plan_print_remarks(out, r);
+	print_remarks(out, r);
 	for (size_t i = 0; i < r->n_plan; i++) {
 		print_item(out->out, r->plan[i], style.shows_env);
 		n_tasks += r->plan[i]->replaced_tasks;

@@ -13,8 +13,6 @@ struct plan_style {
 /** Says what a deploy has done. `source` is NULL if the stack is not known to match it. */
 void plan_print_outcome(const struct reporter *out, const Pb__StackApplyReply *r,
 			const char *source);
-/** Prints only the reply's notices and warnings. */
-void plan_print_remarks(const struct reporter *out, const Pb__StackApplyReply *r);
 /** Says what a dry run would do. */
 void plan_print(const struct reporter *out, const Pb__StackApplyReply *r, struct plan_style style);
 /** The same for scripts (docs/plans.md). `stream` gets the JSON, which has out->kept_warnings. */

@@ -40,10 +40,6 @@ int way_back_list(struct client *client, const char *project, Pb__StackHistoryRe
 	request.stack = (char *)project;
 	int rc = client_call(client, METHOD_StackHistory, &request.base, ret, &why);
 
-	if (rc == SW_EUNSUPP) {
-		*ret = msg_new(&pb__stack_history_reply__descriptor);
-		return 0;
-	}
 	if (rc != 0)
 		*err = why;
 	return rc;

@@ -4,7 +4,7 @@
 #include "cli/client/client.h"
 #include "cli/client/waiting.h"
 
-/** Lists the project's entries. A manager before release 0.6 has none. `err` stays as it is on success. */
+/** Lists the project's entries. `err` stays as it is on success. */
 int way_back_list(struct client *client, const char *project, Pb__StackHistoryReply **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** Prints the command that takes the entry back. Prints nothing if there is none, or `item` is NULL. */

@@ -6,7 +6,6 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "cli/project/identity.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 
 #include <sys/stat.h>
@@ -144,8 +143,7 @@ int claim_stack(struct sending *s, struct sw_error *err)
 	if (project == NULL || s->stack->outline == NULL)
 		return 0;
 	s->here = describe_here(s->stack);
-	if (format_has(s->cluster->format_version, FEATURE_CHECKOUT_FILES))
-		msg_set_str(&s->here->checkouts[0]->config_files, s->stack->config_files ?: "");
+	msg_set_str(&s->here->checkouts[0]->config_files, s->stack->config_files ?: "");
 	if (is_guess && project->identity == NULL)
 		infer_identity(s, &inferred);
 	known = project->identity ?: inferred;
@@ -162,7 +160,7 @@ int claim_stack(struct sending *s, struct sw_error *err)
 			"shares. Another project needs its own name (-p).\n",
 			s->stack->name, checkout);
 	}
-	if (rc != 0 || !format_has(s->cluster->format_version, FEATURE_PROJECT_IDENTITIES))
+	if (rc != 0)
 		return rc;
 	s->identity = identity_merge(is_free ? NULL : project->identity, s->here);
 	if (may_have_former_name(s->stack, s->facts) && facts_have(s->facts, FORMER_NAME_FACTS))

@@ -51,8 +51,8 @@ static int ask_node(const struct visit *v, uint64_t node_id, Pb__ProjectSourceRe
 	*ret = take_ptr(&reply->source);
 	if (*ret != NULL)
 		return 0;
-	sw_fail(err, SW_EUNSUPP, "it runs a release before 0.3");
-	return SW_EUNSUPP;
+	sw_fail(err, SW_ECORRUPT, "its answer is empty");
+	return SW_ECORRUPT;
 }
 
 static char *name_node(const struct sending *s, uint64_t node_id)
@@ -93,9 +93,8 @@ static int visit_node(struct visit *v, uint64_t node_id, struct role role, struc
 	else if (role.has_data && v->must_succeed)
 		return sw_wrap(err, "can't change %s: node %s", v->name, node);
 	else if (role.has_data && v->has_new_content)
-		reporter_warn(v->sending->out, "node %s can't say which files of %s %s: %s", node,
-			      v->name, rc == SW_EUNSUPP ? "it is going to remove" : "stay",
-			      err->msg);
+		reporter_warn(v->sending->out, "node %s can't say which files of %s stay: %s", node,
+			      v->name, err->msg);
 	return 0;
 }
 

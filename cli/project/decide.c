@@ -114,7 +114,7 @@ static int decide_restored(struct sending *s, struct source *source,
 			source->shown_name, record->host_path);
 	if (source->type == SOURCE_DIRECTORY)
 		rc = copies_look(s, source, node_id, &found, err);
-	if (rc != 0 && rc != SW_EUNSUPP)
+	if (rc != 0)
 		return sw_wrap(err, "can't ask the node that has the data of %s",
 			       source->shown_name);
 	if (found != NULL && found->is_seeded)

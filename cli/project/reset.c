@@ -6,7 +6,6 @@
 #include "base/path.h"
 #include "base/str.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_features.h"
 
 /* A path on a node that containers no longer write to can still be replaced by the project's. */
 static bool can_reset(const struct sending *s, const struct source *source)
@@ -135,10 +134,6 @@ int sources_choose_resets(struct sending *s, struct sw_error *err)
 		return 0;
 	for (char *const *name = s->terms.resets; rc == 0 && *name != NULL; name++)
 		rc = choose(s, *name, err);
-	if (rc == 0 && !format_has(s->cluster->format_version, FEATURE_RESETS))
-		rc = sw_fail(err, SW_EPRECOND,
-			     "--reset needs format version 0.3 (swarmctl update "
-			     "--data-format-upgrade now)");
 	if (rc != 0)
 		return rc;
 	id = (uint64_t)sw_wall_ms(); /* the nodes name the kept data after it */

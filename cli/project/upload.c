@@ -51,7 +51,7 @@ Pb__PathFacts *project_examine_path(struct client *client, uint64_t node_id, con
 	if (client_call(client, METHOD_ProjectPut, &request.base, &reply, err) != 0)
 		return NULL;
 	if (reply->path == NULL)
-		sw_fail(err, SW_EPRECOND, "it is missing, or its node needs release 0.4");
+		sw_fail(err, SW_EPRECOND, "it is missing");
 	return take_ptr(&reply->path);
 }
 

@@ -6,7 +6,6 @@
 #include "manager/alloc/internal.h"
 
 #include "base/mem.h"
-#include "proto/format_version.h"
 #include "proto/network/ports.h"
 
 struct rivals {
@@ -22,11 +21,6 @@ static bool may_have_rivals(const Pb__PortConfig *p)
 static bool shares_number(const Pb__PortConfig *other, const Pb__PortConfig *p)
 {
 	return port_first_shared(other, p) != 0 && may_have_rivals(other);
-}
-
-static bool cluster_has_lanes(const struct allocator *a)
-{
-	return format_version_of_cluster(store_cluster(a->store)) >= FORMAT_VERSION(0, 2);
 }
 
 static void rivals_add_service(struct rivals *r, const Pb__Service *s, const Pb__PortConfig *p)
@@ -82,7 +76,7 @@ void allocate_lanes(const struct allocator *a, const struct store_tx *tx, const 
 		    Pb__PortConfig **ports, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		if (!may_have_rivals(ports[i]) || !cluster_has_lanes(a))
+		if (!may_have_rivals(ports[i]))
 			continue;
 		struct rivals r = find_rivals(a, tx, s->id, ports, i);
 
@@ -100,12 +94,6 @@ int allocator_check_lanes(const struct allocator *a, const struct store_tx *tx, 
 		size_t n_rivals =
 			may_have_rivals(ports[i]) ? find_rivals(a, tx, service_id, ports, i).n : 0;
 
-		if (n_rivals > 0 && !cluster_has_lanes(a))
-			return sw_fail(err, SW_EPRECOND,
-				       "port %u leads elsewhere on another address, which needs "
-				       "data format 0.2: upgrade all nodes, then run "
-				       "\"swarmctl update --data-format-upgrade now\"",
-				       ports[i]->published);
 		if (n_rivals >= PORT_LANE_HTTP)
 			return sw_fail(err, SW_EPRECOND,
 				       "port %u is published on more than %d addresses",

@@ -9,7 +9,6 @@
 #include "manager/alloc/internal.h"
 
 #include "base/mem.h"
-#include "proto/format_version.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
@@ -18,7 +17,6 @@ static struct ordered_map_key slot_key(const Pb__Task *t)
 	return ordered_map_pair_key(t->service_id, t->slot != 0 ? t->slot : t->node_id);
 }
 
-/* An agent of an earlier release would not notice that a prepared task's address has changed. */
 static bool may_change_address(const struct allocator *a, const Pb__Task *t)
 {
 	const Pb__Task *stored = store_task(a->store, t->id);
@@ -28,8 +26,7 @@ static bool may_change_address(const struct allocator *a, const Pb__Task *t)
 	if (stored == NULL || stored->state < PB__TASK_STATE__TASK_ASSIGNED)
 		return true;
 	return stored->desired == PB__TASK_STATE__TASK_READY &&
-	       t->state <= PB__TASK_STATE__TASK_READY &&
-	       format_version_of_cluster(store_cluster(a->store)) >= FORMAT_VERSION(0, 3);
+	       t->state <= PB__TASK_STATE__TASK_READY;
 }
 
 static bool is_claimed(const struct address_map *map, uint32_t address)

@@ -29,7 +29,7 @@ enum consensus_frame_type {
 	CONSENSUS_FRAME_TIMEOUT_NOW,
 	CONSENSUS_FRAME_SNAPSHOT_ACK,
 	CONSENSUS_FRAME_REMOVED, /* sent by a leader: "you are no longer a member" */
-	CONSENSUS_FRAME_PROBE,   /* see health.c; releases before 0.4 drop these two */
+	CONSENSUS_FRAME_PROBE,   /* see health.c */
 	CONSENSUS_FRAME_PROBE_RESULT,
 };
 

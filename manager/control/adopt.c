@@ -62,7 +62,6 @@ void ctl_on_adopt(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 				      .n_node_ids = request->n_nodes,
 				      .reply = msg_new(&pb__adopt_reply__descriptor),
 				      .request = m,
-				      .if_too_old = "runs a release before 0.3",
 				      .on_ask = add_node_entry,
 				      .on_reply = record_node_reply};
 	if (request->docker_hosts_only)

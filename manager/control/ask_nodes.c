@@ -60,8 +60,6 @@ static void fanout_on_node_reply(const ProtobufCMessage *m, const struct sw_erro
 
 	if (status->code == SW_ETIMEOUT)
 		sw_fail(&reason, status->code, "did not answer in time");
-	else if (status->code == SW_EUNSUPP && fanout->if_too_old != NULL)
-		sw_fail(&reason, status->code, "%s", fanout->if_too_old);
 	else if (status->code != 0)
 		sw_fail(&reason, status->code, "did not answer: %s", status->msg);
 	finish_node_call(call, reply, reason.msg);

@@ -357,7 +357,7 @@ static void list_disputed_data(struct control *c, Pb__ExplainReply *reply, const
 				       copies_find(tx, name, n->id) == NULL &&
 				       !claims_is_former_primary(g, n, name);
 		}
-		if (is_held && is_disputed && claims_are_heeded(c->env.store))
+		if (is_held && is_disputed)
 			msg_add_str(&reply->disputed, &reply->n_disputed, name);
 	}
 	store_tx_free(tx);

@@ -9,7 +9,6 @@
 #include "manager/control/backup/releases.h"
 #include "manager/data/history.h"
 #include "manager/store/completion.h"
-#include "manager/store/features.h"
 #include "proto/condition/placeless.h"
 #include "proto/generation.h"
 #include "proto/msg.h"
@@ -95,9 +94,6 @@ static bool has_found_no_node(const struct store *s, const Pb__Service *service,
 	struct store_iter it = {0};
 	bool has_refused_task = false;
 
-	/* An older format does not record whether the replica had a node before. */
-	if (!store_has_feature(s, FEATURE_START_CHECKS))
-		return false;
 	if (u == NULL || u->state != PB__UPDATE_STATE__UPDATE_RUNNING ||
 	    u->started_ms < g->created_ms)
 		return false;
@@ -171,8 +167,7 @@ static void replace_data_with_ids(const struct store_tx *tx, Pb__StackGeneration
 }
 
 void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
-			 uint64_t generation, const Pb__StackSpec *spec, const char *commit,
-			 const Pb__CarryList *left_behind)
+			 uint64_t generation, const Pb__StackSpec *spec, const char *commit)
 {
 	Pb__StackGeneration *g = sw_new(Pb__StackGeneration);
 
@@ -180,15 +175,11 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 	g->id = ctl_new_id(c);
 	g->stack_id = stack_id;
 	g->generation = generation;
-	/* The commit is only a note, so an older format loses it instead of refusing the deploy. */
-	if (commit != NULL && store_has_feature(c->env.store, FEATURE_COMMITS))
+	if (commit != NULL)
 		msg_set_str(&g->commit, commit);
-	for (size_t i = 0; i < left_behind->n_items; i++)
-		msg_add(&g->left_behind, &g->n_left_behind,
-			msg_clone(&left_behind->items[i]->base));
 	g->spec = msg_clone_of(Pb__StackSpec, spec);
 	for (size_t i = 0; i < g->spec->n_services; i++)
-		ctl_normalize_ports(c->env.store, g->spec->services[i]);
+		ctl_normalize_ports(g->spec->services[i]);
 	release_set_name(tx, stack_id, g->spec);
 	replace_data_with_ids(tx, g);
 	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, g);

@@ -21,7 +21,6 @@
 #include "manager/store/access.h"
 #include "proto/container.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_version.h"
 #include "proto/image/image_owner.h"
 #include "proto/image_name.h"
 #include "proto/local.pb-c.h"
@@ -142,11 +141,6 @@ static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 	return n->raft_id != 0 && n->spec->role == PB__NODE_ROLE__MANAGER;
 }
 
-bool ctl_stores_image_details(const struct store *s)
-{
-	return format_version_of_cluster(store_cluster(s)) >= FORMAT_VERSION(0, 2);
-}
-
 /*
  * Records the platform, the project and the indexes of a reported image. The first two affect placement
  * and rights, so only a manager or the image's first node may set them.
@@ -222,12 +216,10 @@ static void apply_image_change(struct store_tx *tx, const Pb__ImageChange *chang
 		image->size = change->size; /* bounds what peers may send */
 		/*
 		 * Every node may fetch a local image, and it outranks the registry's. A worker's
-		 * word is not enough for that, except in a format that can't record the claim.
+		 * word is not enough for that.
 		 */
-		bool believed = trusted || !ctl_stores_image_details(store_tx_get_store(tx));
-
-		image->local |= change->local && believed;
-		image->local_claimed = change->local && !believed;
+		image->local |= change->local && trusted;
+		image->local_claimed = change->local && !trusted;
 	}
 	add_node_to_image(image, node_id);
 }
@@ -512,8 +504,7 @@ int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const Protob
 	trusted = is_trusted_node(tx, report->node_id);
 	for (size_t i = 0; i < report->n_images; i++) {
 		apply_image_change(tx, report->images[i], report->node_id, trusted);
-		if (ctl_stores_image_details(store_tx_get_store(tx)))
-			apply_image_details(tx, report->images[i], report->node_id, trusted);
+		apply_image_details(tx, report->images[i], report->node_id, trusted);
 	}
 	if (trusted) {
 		apply_names(tx, report);
@@ -536,9 +527,6 @@ const struct rpc_method control_image_methods[] = {
 	{RPC_Images_Find, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
 	 images_on_find, FIND_REQUEST_BYTES_MAX},
 	{RPC_Images_ListRequired, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
-	 images_on_list_required},
-	/* The first release's agents call ListRequired by this name. */
-	{RPC_Images_Keep, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
 	 images_on_list_required},
 	{RPC_Images_CheckAccess, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
 	 images_on_check_access},
@@ -683,8 +671,6 @@ static const char *nth_image(const Pb__Revision *r, size_t n)
 static bool node_has_task_using_image(const struct store *s, uint64_t node_id,
 				      const Pb__Image *image)
 {
-	/* Agents of release 0.1 don't vouch for digests (see node_has_task_pinned_to). */
-	bool accept_unconfirmed = !ctl_stores_image_details(s);
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_node_task(s, node_id, &it)) != NULL;) {
@@ -694,8 +680,8 @@ static bool node_has_task_using_image(const struct store *s, uint64_t node_id,
 		for (size_t i = 0; (name = nth_image(revision, i)) != NULL; i++) {
 			sw_autofree char *full_name = image_full_name(name);
 
-			if (matches_name(image, name, accept_unconfirmed) ||
-			    matches_name(image, full_name, accept_unconfirmed))
+			if (matches_name(image, name, /* accept_unconfirmed */ false) ||
+			    matches_name(image, full_name, /* accept_unconfirmed */ false))
 				return true;
 		}
 	}

@@ -121,8 +121,6 @@ void ctl_close_agent_channels(struct control *c);
 /* images.c */
 /** Finds an image by full name, "repository@digest" or ID; returns NULL if it is unknown. */
 const Pb__Image *ctl_find_image(const struct store *s, const char *name);
-/** Whether the cluster's format has room for images' platforms, indexes and claims of origin. */
-bool ctl_stores_image_details(const struct store *s);
 
 /** Whether the node may fetch the image from another node. */
 bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *image_id);
@@ -171,8 +169,6 @@ struct ctl_fanout {
 	ProtobufCMessage *reply; /* the reply that the caller will get */
 	/** What every node is sent, unless there is a `build_request`. Used only in ctl_ask_nodes. */
 	const ProtobufCMessage *request;
-	/** The phrase for `on_reply` if a node does not know the method. May be NULL. */
-	const char *if_too_old;
 	/** Called before each node is asked, to make its entry in `reply`. May be NULL. */
 	void (*on_ask)(struct ctl_fanout *fanout, const Pb__Node *n);
 	/** Called last, before `reply` is sent. May be NULL. */
@@ -333,7 +329,7 @@ int ctl_check_ports_available(const struct control *c, const struct store_tx *tx
 /** The part of ctl_check_service that concerns ports. */
 int ctl_check_ports(const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
 /** Gives valid ports their stored form: ranges, if the cluster's format version has them. */
-void ctl_normalize_ports(const struct store *store, Pb__ServiceSpec *spec);
+void ctl_normalize_ports(Pb__ServiceSpec *spec);
 /** Adds a warning for each of the cluster's own ports that the spec publishes. */
 void ctl_warn_about_own_ports(const struct store *store, const Pb__ServiceSpec *spec,
 			      char ***warnings, size_t *n_warnings);
@@ -405,8 +401,7 @@ static inline bool ctl_caller_has_seen_spec(uint64_t read_version, uint64_t spec
 
 /* generation.c: each deployed version of a stack is called a generation. */
 void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
-			 uint64_t generation, const Pb__StackSpec *spec, const char *commit,
-			 const Pb__CarryList *left_behind);
+			 uint64_t generation, const Pb__StackSpec *spec, const char *commit);
 /** Finds the generation that ctl_load_generation would load. */
 int ctl_find_generation(const struct store *store, const Pb__Stack *s, uint64_t generation,
 			const Pb__StackGeneration **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -21,7 +21,6 @@
 #include "base/str.h"
 #include "manager/control/monitor/log_order.h"
 #include "manager/control/operator/visible.h"
-#include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/monitor/log_selection.h"
 #include "proto/msg.h"
@@ -42,8 +41,6 @@ enum {
 	SILENT_TICKS_MAX = 15,
 	SLOW_TICKS_MAX = 300,
 	SLOW_TICK_LINES = 100,
-	/* A node of release 0.2 doesn't say where the past ends in a stream that follows. */
-	UNSORTED_FOLLOW_TICKS = 2,
 	UNTIL_GRACE_MS = 2000, /* for the last lines before `until_ms` to arrive */
 };
 
@@ -396,16 +393,6 @@ static char *name_task(const struct log_reader *r, const Pb__Task *t, const Pb__
 	return sw_strdup(line->task_id != 0 ? sw_id_format(line->task_id).text : "");
 }
 
-/* Applies the parts of a merged request that a node of release 0.2 ignores. */
-static bool is_selected(const struct log_reader *r, const Pb__Task *t, const Pb__Service *s,
-			const Pb__LogLine *line)
-{
-	return (r->request->until_ms == 0 || line->time_ms <= r->request->until_ms) &&
-	       sw_search_matches(&r->search, line->line.data, line->line.len) &&
-	       (s == NULL ||
-		log_selection_has_task(r->request->selection, s->spec->name, t->slot, t->id));
-}
-
 static bool skips_kept(const Pb__LogsRequest *request)
 {
 	return request->selection != NULL && request->selection->skips_kept;
@@ -441,7 +428,6 @@ static void source_on_line(struct source *src, Pb__LogLine line)
 
 	src->n_lines_in_tick++;
 	if (node == NULL || (t != NULL && t->node_id != 0 && t->node_id != src->node_id) ||
-	    (r->request->merged && !is_selected(r, t, s, &line)) ||
 	    is_unwanted_past(src, t, position, line.time_ms) ||
 	    (position != NULL && !position_advance(position, line.time_ms)))
 		return;
@@ -455,9 +441,8 @@ static void source_on_line(struct source *src, Pb__LogLine line)
 	src->notice_sent = false;
 	if (!r->request->merged)
 		forward_message(r, &line.base);
-	else if (!log_order_push(&r->order, &src->input, &line))
-		send_notice(src, "runs an older release, and has too many lines to sort: "
-				 "some are out of order, and --tail may show more");
+	else
+		log_order_push(&r->order, &src->input, &line);
 }
 
 static void source_on_progress(struct source *src, const Pb__LogProgress *p,
@@ -528,12 +513,6 @@ static void add_merge_options(const struct source *src, Pb__TaskLogsRequest *req
 	struct log_reader *r = src->log_reader;
 	const Pb__LogsRequest *asked = r->request;
 
-	if (src->input.is_unsorted) {
-		/* The node would take the tail before we have filtered its lines. */
-		if (request->tail > 0 && (asked->until_ms != 0 || r->search.len > 0))
-			request->tail = -1;
-		return;
-	}
 	request->merged = true;
 	request->until_ms = asked->until_ms;
 	request->search = asked->search;
@@ -622,19 +601,12 @@ static void source_open_stream(struct source *src)
 
 /* ---- choosing the nodes ---- */
 
-static bool keeps_logs(const Pb__Node *n)
-{
-	return n != NULL && n->description != NULL &&
-	       n->description->format_version >= FORMAT_VERSION(0, 3);
-}
-
 static struct source *add_source(struct log_reader *r, uint64_t node_id)
 {
 	struct source *src = sw_new(struct source);
 
 	src->log_reader = r;
 	src->node_id = src->input.node_id = node_id;
-	src->input.is_unsorted = !keeps_logs(store_node(r->control->env.store, node_id));
 	if (r->request->merged && !r->initialized)
 		log_order_await(&r->order, &src->input);
 	else
@@ -650,7 +622,7 @@ static void add_nodes_that_keep_logs(struct log_reader *r)
 
 	for (const struct store_object *o;
 	     (o = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (keeps_logs(store_node(store, o->id)) &&
+		if (store_node(store, o->id)->description != NULL &&
 		    !ordered_map_has(&r->sources, ordered_map_id_key(o->id)))
 			(void)add_source(r, o->id);
 }
@@ -731,10 +703,7 @@ static void source_tick(struct source *src)
 	src->n_silent_ticks++;
 	src->n_slow_ticks += src->n_lines_in_tick < SLOW_TICK_LINES;
 	src->n_lines_in_tick = 0;
-	if (src->input.is_unsorted && r->request->follow &&
-	    src->n_slow_ticks >= UNSORTED_FOLLOW_TICKS)
-		log_order_stop_awaiting(&r->order, &src->input);
-	else if (src->n_silent_ticks > SILENT_TICKS_MAX)
+	if (src->n_silent_ticks > SILENT_TICKS_MAX)
 		source_abandon_stream(src, "is not responding (timed out)");
 	else if (src->n_slow_ticks > SLOW_TICKS_MAX)
 		source_abandon_stream(src, "takes too long");

@@ -24,38 +24,10 @@ static void planner_fini(struct planner *p)
 	ordered_map_fini(&p->seen);
 }
 
-/* ---- items, and the lists that clients before release 0.5 print ---- */
-
-static void list_item(Pb__StackApplyReply *r, const Pb__PlanItem *item)
-{
-	char *text = sw_streq(item->kind, PLAN_STACK)
-			     ? sw_asprintf("the backups and standbys of %s", item->name)
-			     : sw_strdup(item->object);
-
-	if (sw_streq(item->action, PLAN_CREATE))
-		msg_add(&r->created, &r->n_created, text);
-	else if (sw_streq(item->action, PLAN_REMOVE))
-		msg_add(&r->removed, &r->n_removed, text);
-	else if (sw_streq(item->action, PLAN_START))
-		msg_add(&r->started, &r->n_started, text);
-	else
-		msg_add(&r->updated, &r->n_updated, text);
-}
-
-/* Those lists have never had volumes, changes of owner, or services that the spec lacks. */
-static Pb__PlanItem *add_unlisted(const struct planner *p, const char *kind, const char *name,
-				  const char *action, Pb__PlanReason reason)
-{
-	return plan_add(p->d->reply, kind, name, action, reason);
-}
-
 static Pb__PlanItem *add(const struct planner *p, const char *kind, const char *name,
 			 const char *action, Pb__PlanReason reason)
 {
-	Pb__PlanItem *item = add_unlisted(p, kind, name, action, reason);
-
-	list_item(p->d->reply, item);
-	return item;
+	return plan_add(p->d->reply, kind, name, action, reason);
 }
 
 /*
@@ -90,7 +62,7 @@ static void plan_network(struct planner *p, const char *name)
 	else if (!compose_labels_match_networks(old->spec, new->spec))
 		add(p, PLAN_NETWORK, name, PLAN_UPDATE, REASON(SETTINGS));
 	else if (old->retired || old->stack_id != new->stack_id)
-		add_unlisted(p, PLAN_NETWORK, name, PLAN_UPDATE, REASON(SETTINGS));
+		add(p, PLAN_NETWORK, name, PLAN_UPDATE, REASON(SETTINGS));
 }
 
 static void plan_volume(struct planner *p, const char *name)
@@ -102,9 +74,9 @@ static void plan_volume(struct planner *p, const char *name)
 	const Pb__Volume *old = (const Pb__Volume *)c.old, *new = (const Pb__Volume *)c.new;
 
 	if (old == NULL)
-		add_unlisted(p, PLAN_VOLUME, name, PLAN_CREATE, REASON(NEW));
+		add(p, PLAN_VOLUME, name, PLAN_CREATE, REASON(NEW));
 	else if (!compose_labels_match_volumes(old->spec, new->spec))
-		add_unlisted(p, PLAN_VOLUME, name, PLAN_UPDATE, REASON(SETTINGS));
+		add(p, PLAN_VOLUME, name, PLAN_UPDATE, REASON(SETTINGS));
 }
 
 /* Secrets and configs have the same layout. */
@@ -121,10 +93,8 @@ static void plan_file(struct planner *p, Pb__Kind kind, const char *name)
 		add(p, kind_name, name, PLAN_CREATE, REASON(NEW));
 	else if (old->id != new->id)
 		add(p, kind_name, name, PLAN_REPLACE, REASON(CONTENT));
-	else if (!msg_equal(&old->spec->base, &new->spec->base))
-		add(p, kind_name, name, PLAN_UPDATE, REASON(SETTINGS));
 	else
-		add_unlisted(p, kind_name, name, PLAN_UPDATE, REASON(SETTINGS));
+		add(p, kind_name, name, PLAN_UPDATE, REASON(SETTINGS));
 }
 
 /* ---- services ---- */
@@ -180,10 +150,8 @@ static void plan_update(const struct planner *p, const Pb__Service *new)
 {
 	const char *name = new->spec->name;
 	const Pb__PlanReason reason = explain_update(p, store_service(p->d->store, new->id), new);
-	Pb__PlanItem *item = add_unlisted(p, PLAN_SERVICE, name, PLAN_UPDATE, reason);
+	Pb__PlanItem *item = add(p, PLAN_SERVICE, name, PLAN_UPDATE, reason);
 
-	if (stack_index_find(&p->d->index, name) != NULL)
-		list_item(p->d->reply, item);
 	add_details(p, new, item);
 }
 
@@ -328,5 +296,5 @@ void plan_describe(const struct deployment *d)
 	plan_retired(&p, PB__KIND__KIND_NETWORK);
 	plan_removed_routes(&p);
 	plan_volume_policies(&p);
-	d->reply->has_whole_plan = true;
+	d->reply->has_whole_plan = true; /* a client of release 0.6 needs this */
 }

@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/format_version.h"
 #include "proto/image/registry_login.h"
 #include "proto/msg.h"
 
@@ -15,14 +14,7 @@
 enum { MAX_HOST_LEN = 255, MAX_PATH_LEN = 255 };
 enum { MAX_AUTH_LEN = 16 * 1024 }; /* some cloud registries issue long tokens */
 
-/* Nodes of release 0.1 look for logins by host, and would ignore those of repositories. */
-static bool allows_repositories(const struct store *store)
-{
-	return format_version_of_cluster(store_cluster(store)) >= FORMAT_VERSION(0, 2);
-}
-
-static int check_registry_spec(const struct store *store, const Pb__RegistrySpec *spec,
-			       struct sw_error *err)
+static int check_registry_spec(const Pb__RegistrySpec *spec, struct sw_error *err)
 {
 	sw_autofree char *decoded = NULL;
 	size_t len;
@@ -34,7 +26,7 @@ static int check_registry_spec(const struct store *store, const Pb__RegistrySpec
 	if (len > MAX_HOST_LEN)
 		return sw_fail(err, SW_EINVAL, "the registry's name is longer than %d bytes",
 			       MAX_HOST_LEN);
-	if (len > 0 && spec->name[len] == '/' && allows_repositories(store)) {
+	if (len > 0 && spec->name[len] == '/') {
 		const char *path = spec->name + len + 1;
 
 		len = strspn(path, "abcdefghijklmnopqrstuvwxyz0123456789._-/");
@@ -44,7 +36,7 @@ static int check_registry_spec(const struct store *store, const Pb__RegistrySpec
 				"repository \"%.80s\": expected HOST/PATH, with a lowercase path",
 				spec->name);
 	} else if (len == 0 || spec->name[len] != 0) {
-		return sw_fail(err, SW_EINVAL, "registry \"%.80s\": " REGISTRY_HOSTS_ONLY,
+		return sw_fail(err, SW_EINVAL, "registry \"%.80s\": expected HOST or HOST:PORT",
 			       spec->name);
 	}
 	if (strlen(spec->auth) > MAX_AUTH_LEN)
@@ -68,7 +60,7 @@ int ctl_tx_for_registry_set(struct control *c, struct store_tx *tx, const Protob
 	const Pb__Registry *old;
 	Pb__Registry *registry;
 	uint64_t id;
-	int rc = check_registry_spec(c->env.store, spec, err);
+	int rc = check_registry_spec(spec, err);
 
 	if (rc != 0)
 		return rc;

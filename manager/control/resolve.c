@@ -210,15 +210,12 @@ static const Pb__Image *find_exact_image(const struct resolve_call *call, const 
 /* Adds the platforms of the image that set_result chose. `reply` is the registry's, or NULL. */
 static void set_platforms(struct resolve_call *call, size_t index, const Pb__ResolveReply *reply)
 {
-	const struct store *store = call->control->env.store;
 	Pb__ResolvedImage *result = call->reply->images[index];
 	const Pb__Image *image = find_exact_image(call, result->pinned_name);
 	const char *at_sign = strchr(result->pinned_name, '@');
 	bool from_registry =
 		reply != NULL && at_sign != NULL && sw_streq(reply->digest, at_sign + 1);
 
-	if (!ctl_stores_image_details(store))
-		return;
 	if (from_registry && reply->n_platforms > 0) {
 		for (size_t i = 0; i < reply->n_platforms; i++)
 			msg_add_str(&result->platforms, &result->n_platforms, reply->platforms[i]);
@@ -450,8 +447,7 @@ static void resolve_image(struct resolve_call *call, size_t index)
 		return;
 	/* For a pinned name, the registry could add only the platforms. */
 	if (!image->wants_ports && image_is_pinned(image->name) &&
-	    (!ctl_stores_image_details(call->control->env.store) ||
-	     find_exact_image(call, image->name) != NULL)) {
+	    find_exact_image(call, image->name) != NULL) {
 		set_result(call, index, NULL, &err);
 		set_platforms(call, index, NULL);
 		return;

@@ -25,7 +25,6 @@
 #include "proto/container.h"
 #include "proto/container/restart_label.h"
 #include "proto/deploy/kept_rules.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
@@ -542,7 +541,7 @@ int ctl_check_and_copy_spec(struct control *c, struct store_tx *tx, uint64_t ser
 	if (rc != 0)
 		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
-	ctl_normalize_ports(c->env.store, copy);
+	ctl_normalize_ports(copy);
 	rc = ctl_check_ports_available(c, tx, service_id, copy, err);
 	if (rc == 0)
 		rc = ctl_resolve_names(tx, copy, err);
@@ -653,12 +652,9 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 	msg_free(&take_ptr(&s->prev_spec)->base);
 	begin_update(c, tx, s, take_ptr(&previous));
 	/* A repeated rollback must not bring back the release that has just been taken away. */
-	sw_automsg Pb__ServiceSpec *replaced = take_ptr(&s->prev_spec);
-
+	msg_cleanup(&s->rolled_back_spec);
+	s->rolled_back_spec = take_ptr(&s->prev_spec);
 	s->prev_revision_id = 0;
-	if (format_has(format_version_of_cluster(store_cluster(c->env.store)),
-		       FEATURE_ROLLED_BACK_SPECS))
-		s->rolled_back_spec = take_ptr(&replaced);
 	report_as_rollback(s, store_tx_now(tx));
 	route_warnings_add(c, tx, &s->id, 1, &reply->warnings, &reply->n_warnings);
 	return 0;

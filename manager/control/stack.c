@@ -31,7 +31,6 @@
 #include "manager/control/route/route_warnings.h"
 #include "manager/data/project_review.h"
 #include "manager/http/maintenance.h"
-#include "manager/store/features.h"
 #include "manager/volumes/carry_plan.h"
 #include "manager/volumes/joint_restore.h"
 #include "manager/volumes/reunion.h"
@@ -55,7 +54,7 @@ static int reunite_services(struct deployment *d, struct sw_error *err)
 	const struct rights *caller = d->control->writer;
 	size_t n;
 
-	if (!d->rules->moves_data || !store_has_feature(d->store, FEATURE_CARRY_DATA))
+	if (!d->rules->moves_data)
 		return 0;
 	sw_autofree uint64_t *ids = list_service_ids(d, &n);
 
@@ -173,12 +172,10 @@ static void put_stack(struct deployment *d)
 	ctl_put_volume_policies(d->tx, d->spec, stack);
 	d->reply->generation = ++stack->generation;
 	/* What a rollback leaves behind belongs to the version that it gives up. */
-	sw_automsg Pb__CarryList *left_behind =
-		d->is_rollback ? msg_new(&pb__carry_list__descriptor)
-			       : carry_plan_record_offers(&d->review, stack->generation);
-
+	if (!d->is_rollback)
+		carry_plan_record_offers(&d->review, stack->generation);
 	ctl_save_generation(d->control, d->tx, d->stack_id, stack->generation, d->spec,
-			    d->request->commit, left_behind);
+			    d->request->commit);
 }
 
 static int check_stack(const struct deployment *d, struct sw_error *err)
@@ -246,8 +243,7 @@ static int take_awaited_release(struct deployment *d, struct sw_error *err)
 {
 	const Pb__StackApplyRequest *r = d->request;
 
-	/* With an older format, the client reports the deploy in a call of its own. */
-	if (r->operation_id == 0 || r->dry_run || !store_has_feature(d->store, FEATURE_UNDO))
+	if (r->operation_id == 0 || r->dry_run)
 		return 0;
 	if (d->control->writer != NULL && d->control->writer->is_scoped)
 		return sw_fail(err, SW_EDENIED, "only a full operator can go on with a restore");

@@ -14,7 +14,6 @@
 #include "proto/container/container_options.h"
 #include "proto/container/secret_env.h"
 #include "proto/expand.h"
-#include "proto/format_version.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -366,11 +365,5 @@ int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec, stru
 		sw_wrap(err, "service %s", spec->name);
 		return SW_EINVAL;
 	}
-	if (container_has_writable_submounts(spec->task->container) &&
-	    format_version_of_cluster(store_cluster(c->env.store)) < FORMAT_VERSION(0, 5))
-		return sw_fail(err, SW_EPRECOND,
-			       "service %s: writable mounts below a read-only one need format "
-			       "version 0.5: see \"swarmctl cluster inspect\"",
-			       spec->name);
 	return ctl_check_ports(spec, err);
 }

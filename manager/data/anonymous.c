@@ -8,7 +8,6 @@
 #include "manager/data/copies.h"
 #include "manager/data/places.h"
 #include "proto/data/anonymous_volumes.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/volume_name.h"
 
@@ -115,8 +114,6 @@ void anonymous_learn_targets(struct store_tx *tx, const Pb__Task *t, const Pb__T
 	Pb__Service *s;
 
 	if (data == NULL || old == NULL || old->spec->mode != PB__SERVICE_MODE__REPLICATED ||
-	    format_version_of_cluster(store_cluster(store_tx_get_store(tx))) <
-		    FORMAT_VERSION(0, 4) ||
 	    !is_news(old, data))
 		return;
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, t->service_id);

@@ -1,6 +1,6 @@
 /**
  * Gives a service's anonymous volumes their names. Only a node sees an image's VOLUME lines. Until one
- * has reported them, and before format 0.4, a single record, anon-SERVICE, stands for all the volumes.
+ * has reported them, a single record, anon-SERVICE, stands for all the volumes.
  */
 #pragma once
 

@@ -5,14 +5,8 @@
 #include "base/str.h"
 #include "proto/data/project_mount.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_version.h"
 #include "proto/local_data.h"
 #include "proto/node/node_fault.h"
-
-bool claims_are_heeded(const struct store *s)
-{
-	return format_version_of_cluster(store_cluster(s)) >= FORMAT_VERSION(0, 3);
-}
 
 /* Each node has its own copy for a global service, and none of them is another service's data. */
 static bool serves_global_service(const struct store *s, const Pb__Node *n, const char *name)
@@ -68,8 +62,7 @@ bool claims_set_forgotten(struct store_tx *tx, uint64_t node_id, const char *nam
 	size_t n_left = 0;
 	Pb__Node *n;
 
-	if (old == NULL || held_data_is_forgotten(old, key) == is_forgotten ||
-	    !claims_are_heeded(store_tx_get_store(tx)))
+	if (old == NULL || held_data_is_forgotten(old, key) == is_forgotten)
 		return false;
 	n = store_tx_edit(tx, PB__KIND__KIND_NODE, node_id);
 	for (size_t i = 0; i < n->n_forgotten_data; i++)
@@ -179,7 +172,7 @@ void claims_find_rival(const struct store_tx *tx, const Pb__Node *n, const char 
 {
 	const Pb__HeldData *item = held_data_find(n, name);
 
-	if (item != NULL && claims_are_heeded(store_tx_get_store(tx)))
+	if (item != NULL)
 		check_for_rival(tx, n, item, fn, arg);
 }
 
@@ -188,8 +181,7 @@ void claims_list_rivals(const struct store *s, claims_rival_fn *fn, void *arg)
 	struct store_tx *tx = store_tx_new(s, 0);
 	struct store_iter it = {0};
 
-	for (const struct store_object *o;
-	     claims_are_heeded(s) && (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+	for (const struct store_object *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__DataInventory *inventory = held_data_of((const Pb__Node *)o);
 
 		for (size_t i = 0; i < inventory->n_items; i++)

@@ -8,8 +8,6 @@
 #include "manager/store/tx.h"
 #include "proto/data/held_data.h"
 
-/** Whether the cluster's format can store the operator's answers. Until then, claims don't count. */
-bool claims_are_heeded(const struct store *s);
 bool claims_node_is_ready(const struct store_tx *tx, const Pb__Node *n);
 /** Whether an operator has given up the node's data under the name, or a global service owns it. */
 bool claims_is_void(const struct store *s, const Pb__Node *n, const char *name);

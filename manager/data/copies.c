@@ -5,9 +5,7 @@
 #include "manager/data/anonymous.h"
 #include "manager/data/claims.h"
 #include "manager/store/events.h"
-#include "manager/store/features.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -167,9 +165,7 @@ static void add_user(const struct sighting *s, const char *name, uint64_t copy_i
 		store_tx_create(s->tx, PB__KIND__KIND_VOLUME_COPY, c);
 	}
 	c->last_used_ms = store_tx_now(s->tx);
-	c->last_user_is_one_off =
-		s->service->one_off &&
-		store_has_feature(store_tx_get_store(s->tx), FEATURE_LASTING_GUARDS);
+	c->last_user_is_one_off = s->service->one_off;
 	if (!is_unchanged)
 		claims_set_forgotten(s->tx, c->node_id, name, false);
 	msg_set_str(&c->last_user, slot_name);
@@ -215,15 +211,6 @@ static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 
 enum locality { LOCALITY_UNKNOWN, LOCALITY_ON_NODE, LOCALITY_NOT_ON_NODE };
 
-/* Agents of release 0.1 send no TaskData. Their directories are taken to be local, to be safe. */
-static bool agent_reports_data(const struct sighting *s)
-{
-	const Pb__Node *n = store_tx_get(s->tx, PB__KIND__KIND_NODE, s->task->node_id);
-
-	return n != NULL && n->description != NULL &&
-	       n->description->format_version >= FORMAT_VERSION(0, 2);
-}
-
 /* A node of release 0.3 does not say where. */
 static bool has_volume_at(const struct sighting *s, const char *target)
 {
@@ -249,7 +236,7 @@ static enum locality locality_of(const struct sighting *s, const struct tie *tie
 			return has_volume_at(s, tie->target) ? LOCALITY_ON_NODE : LOCALITY_UNKNOWN;
 		return s->data->has_anonymous_volumes ? LOCALITY_ON_NODE : LOCALITY_NOT_ON_NODE;
 	}
-	if (tie->hold == HOLD_NONE || (s->data == NULL && !s->is_first && agent_reports_data(s)))
+	if (tie->hold == HOLD_NONE || (s->data == NULL && !s->is_first))
 		return LOCALITY_UNKNOWN;
 	for (size_t i = 0; s->data != NULL && i < s->data->n_unbound_mounts; i++)
 		if (s->data->unbound_mounts[i] == tie->mount_index)

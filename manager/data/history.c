@@ -3,7 +3,6 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>
@@ -147,7 +146,6 @@ static const Pb__DataChange *find_entry_of(const struct store_tx *tx,
 Pb__DataChange *history_need_entry(struct store_tx *tx, const struct history_change *change)
 {
 	SW_ASSERT(change->kind != PB__DATA_CHANGE_KIND__CHANGE_NONE);
-	SW_ASSERT(store_has_feature(store_tx_get_store(tx), FEATURE_DATA_HISTORY));
 	uint64_t next = 0;
 	const Pb__DataChange *found = find_entry_of(tx, change, &next);
 
@@ -175,8 +173,6 @@ const Pb__StackGeneration *history_find_replaced_release(const struct store_tx *
 void history_add(struct store_tx *tx, const struct history_change *change,
 		 const Pb__ReplacedData *piece)
 {
-	if (!store_has_feature(store_tx_get_store(tx), FEATURE_DATA_HISTORY))
-		return;
 	Pb__DataChange *e = history_need_entry(tx, change);
 
 	if (e->n_pieces < HISTORY_PIECES_MAX)

@@ -19,7 +19,7 @@ struct history_change {
 
 /**
  * Returns the change's entry for editing, and creates it if necessary. A new entry notes what ran
- * before the transaction. The cluster's format must have FEATURE_DATA_HISTORY.
+ * before the transaction.
  */
 Pb__DataChange *history_need_entry(struct store_tx *tx, const struct history_change *change);
 /**

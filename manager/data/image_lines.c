@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "proto/msg.h"
 
 enum { LINES_MAX = 8 };        /* of one service */
@@ -95,8 +94,7 @@ void review_record_image_lines(struct data_review *r, uint64_t stack_id)
 {
 	Pb__Stack *stack = NULL;
 
-	if (!terms_speak_for_lines(r) ||
-	    !store_has_feature(store_tx_get_store(r->tx), FEATURE_WRITTEN_IMAGE_LINES))
+	if (!terms_speak_for_lines(r))
 		return;
 	for (size_t i = 0; i < r->declared->spec->n_services; i++) {
 		const Pb__ServiceSpec *spec = r->declared->spec->services[i];

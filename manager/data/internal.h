@@ -104,6 +104,6 @@ void user_change_judge(struct data_review *r, const Pb__DataPlace *was, const Pb
 void user_change_judge_global(struct data_review *r, const struct place *was,
 			      const Pb__Service *old, const Pb__Service *next);
 /** Adds to a former place what user_change_judge needs once the service is gone. */
-void user_change_note(const struct data_review *r, const Pb__Service *s, Pb__DataPlace *place);
+void user_change_note(const Pb__Service *s, Pb__DataPlace *place);
 /** Ends the records of absence of all data that a changed service begins to mount. */
 void left_behind_note_returns(struct data_review *r);

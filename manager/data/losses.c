@@ -103,7 +103,7 @@ static void record_former_place(struct data_review *r, const struct sighting *wa
 {
 	sw_automsg Pb__DataPlace *place = msg_clone_of(Pb__DataPlace, was->place);
 
-	user_change_note(r, was->service, place);
+	user_change_note(was->service, place);
 	left_behind_add_former_place(r->tx, was->copy, place);
 }
 

@@ -4,7 +4,6 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "proto/msg.h"
 
 enum { LISTED_MAX = 5, FILES_MAX = 64, TEXT_MAX_BYTES = 4096 };
@@ -141,8 +140,6 @@ static void put_input(struct store_tx *tx, uint64_t stack_id, struct input input
 
 		set_input(&edited->files, &edited->n_files, &edited->variables, input);
 	}
-	if (!store_has_feature(store_tx_get_store(tx), FEATURE_STORED_GUARDS))
-		return;
 	if (current != NULL && !are_equal(INPUT_OF(current), input)) {
 		Pb__StackGeneration *g =
 			store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION, current->id);

@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/heirs.h"
-#include "manager/store/features.h"
 #include "proto/msg.h"
 
 static const Pb__Stack *find_stored_stack(const struct data_review *r)
@@ -96,7 +95,7 @@ static void pass_on_former_stacks(const struct data_review *r)
 
 void review_record_partial(struct data_review *r, uint64_t stack_id)
 {
-	if (r->is_rollback || !store_has_feature(store_tx_get_store(r->tx), FEATURE_LASTING_GUARDS))
+	if (r->is_rollback)
 		return;
 	const Pb__Stack *old = find_stored_stack(r);
 	bool was_incomplete = old != NULL && old->is_incomplete;

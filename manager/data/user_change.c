@@ -4,7 +4,6 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "proto/condition/task.h"
 #include "proto/data/access.h"
 #include "proto/data/volume_group.h"
@@ -53,12 +52,10 @@ static Pb__ProgramUser user_of_former_place(const Pb__DataPlace *was, const Pb__
 	return u;
 }
 
-void user_change_note(const struct data_review *r, const Pb__Service *s, Pb__DataPlace *place)
+void user_change_note(const Pb__Service *s, Pb__DataPlace *place)
 {
 	const Pb__ContainerSpec *c = s->spec->task->container;
 
-	if (!store_has_feature(store_tx_get_store(r->tx), FEATURE_PLACE_USERS))
-		return;
 	place->has_user = true;
 	msg_set_str(&place->user, c->user);
 	for (size_t i = 0; i < c->n_group_add; i++)

@@ -105,7 +105,7 @@ static bool check_slot_reaches_data(struct review *r, const Pb__Service *service
 			continue;
 		sw_autofree char *tie = tie_describe(&ties.items[i]);
 		/* See holders_check_home in manager/sched. */
-		bool will_wait = claims_are_heeded(r->store) && service->spec->replicas == 1 &&
+		bool will_wait = service->spec->replicas == 1 &&
 				 held_data_find(n, ties.items[i].name) != NULL;
 
 		if (!constraints_allow(constraints, n)) {

@@ -336,21 +336,6 @@ static void resend_service_tasks(struct assigner *a, uint64_t service_id)
 	}
 }
 
-/* Stands in for Task.awaits_ports, which a format before 0.4 can't store. */
-static bool replaces_serving_task(const struct store *store, const Pb__Service *s,
-				  const Pb__Task *t)
-{
-	struct store_iter it = {0};
-
-	if (!spec_has_default_order(s->spec) || !service_is_updating(s) ||
-	    t->state >= PB__TASK_STATE__TASK_RUNNING || t->desired != PB__TASK_STATE__TASK_RUNNING)
-		return false;
-	for (const Pb__Task *old; (old = store_next_service_task(store, s->id, &it)) != NULL;)
-		if (t->slot != 0 && old->slot == t->slot && task_is_serving(old))
-			return true;
-	return false;
-}
-
 /* A node reports a closed published port within seconds, so an older task without one listens. */
 static bool has_listened_before(const struct store *store, const Pb__Task *t)
 {
@@ -372,11 +357,9 @@ static bool has_listened_before(const struct store *store, const Pb__Task *t)
 static void add_awaited_ports(const struct store *store, const Pb__Service *s, const Pb__Task *t,
 			      Pb__TaskAssignment *a)
 {
-	bool awaits =
-		store_keeps_reasons(store) ? t->awaits_ports : replaces_serving_task(store, s, t);
+	bool awaits = t->awaits_ports && t->state < PB__TASK_STATE__TASK_RUNNING;
 	struct known_ports ports = {0};
 
-	awaits &= t->state < PB__TASK_STATE__TASK_RUNNING;
 	if (a->n_route_ports == 0 && (awaits || spec_follows_compose(s->spec)))
 		ports = spec_known_ports(s->spec);
 	if (ports.n > 0 && (awaits || ports.are_published)) {
@@ -472,10 +455,8 @@ static void assigner_on_change(void *arg, const struct store_change *c, uint64_t
 			views_restart_logs(a);
 		assigner_drop_cache(a); /* it has the port for WireGuard */
 		if (format_version_of_cluster((const Pb__Cluster *)c->old) <
-		    format_version_of_cluster((const Pb__Cluster *)c->new)) {
+		    format_version_of_cluster((const Pb__Cluster *)c->new))
 			resend_all_tasks(a);
-			views_on_format_raised(a);
-		}
 		if (changes_ingress(http_settings((const Pb__Cluster *)c->old),
 				    http_settings((const Pb__Cluster *)c->new)))
 			views_on_network_changed(a, PB__NETWORK_ID__NETWORK_INGRESS);

@@ -112,8 +112,7 @@ const char *node_address(const Pb__Node *n);
 bool node_is_down(const Pb__Node *n);
 bool node_is_superseded(const struct assigner *a, const Pb__Node *n);
 /** Returns NodePeer.agent_port. `n` may be NULL. */
-uint32_t node_checked_agent_port(const struct assigner *a, const Pb__Node *n);
-void views_on_format_raised(struct assigner *a);
+uint32_t node_checked_agent_port(const Pb__Node *n);
 
 /* view_log.c */
 struct session_network *session_network_new(struct agent_session *s, uint64_t network_id);

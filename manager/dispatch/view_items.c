@@ -7,7 +7,6 @@
 #include "proto/container.h"
 #include "proto/container/compose_container.h"
 #include "proto/expand.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/network/network_encryption.h"
 #include "proto/network/ports.h"
@@ -245,30 +244,21 @@ static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 	msg_add(&view->services, &view->n_services, service_view);
 }
 
-uint32_t node_checked_agent_port(const struct assigner *a, const Pb__Node *n)
+uint32_t node_checked_agent_port(const Pb__Node *n)
 {
 	const Pb__NodeDescription *d = n != NULL ? n->description : NULL;
 
-	if (d == NULL || d->shutting_down || d->format_version < FORMAT_VERSION(0, 4))
-		return 0;
-	/* An older manager may not give its agents the ingress network, without which they can't answer. */
-	if (format_version_of_cluster(store_cluster(a->store)) < FORMAT_VERSION(0, 4))
-		return 0;
-	return d->peer_port;
+	return d != NULL && !d->shutting_down ? d->peer_port : 0;
 }
 
-/*
- * A key is over half of a peer's bytes, and every node is sent every peer of the ingress network. Before
- * release 0.5, an agent took the keys for checking its tunnels from that network.
- */
+/* A key is over half of a peer's bytes, and every node is sent every peer of the ingress network. */
 static bool view_needs_keys(const struct store *store, uint64_t network_id)
 {
 	const Pb__Cluster *cluster = store_cluster(store);
 	const Pb__Network *network = store_network(store, network_id);
 
 	if (network_id == INGRESS)
-		return http_settings(cluster)->encrypt_ingress ||
-		       format_version_of_cluster(cluster) < FORMAT_VERSION(0, 5);
+		return http_settings(cluster)->encrypt_ingress;
 	if (network == NULL || network->spec == NULL)
 		return true;
 	return network_asks_for_encryption(network->spec);
@@ -299,7 +289,7 @@ static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, ui
 	if (store_cluster(a->store) != NULL && store_cluster(a->store)->wireguard_port != 0)
 		p->wireguard_port = store_cluster(a->store)->wireguard_port;
 	p->mtu = n->description->mtu;
-	p->agent_port = view->network_id == INGRESS ? node_checked_agent_port(a, n) : 0;
+	p->agent_port = view->network_id == INGRESS ? node_checked_agent_port(n) : 0;
 	if (p->agent_port != 0)
 		msg_set_str(&p->name, n->description->hostname);
 	p->probes = view->network_id == INGRESS && http_node_probes(n);

@@ -432,8 +432,8 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 		views_restart_logs(a);
 	}
 	if (http_node_probes(old) != http_node_probes(updated) ||
-	    node_checked_agent_port(a, old) != node_checked_agent_port(a, updated) ||
-	    (node_checked_agent_port(a, old) != 0 &&
+	    node_checked_agent_port(old) != node_checked_agent_port(updated) ||
+	    (node_checked_agent_port(old) != 0 &&
 	     !sw_streq(old->description->hostname, n->description->hostname)) ||
 	    http_node_is_probed(old) != http_node_is_probed(updated))
 		views_mark_dirty(a, INGRESS, PEER, n->id);
@@ -451,16 +451,6 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 	     address_changed && (t = store_next_node_task(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
 			for_each_network(a, t, mark_endpoint_dirty);
-}
-
-void views_on_format_raised(struct assigner *a)
-{
-	struct store_iter it = {0};
-
-	for (const struct store_object *n;
-	     (n = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (node_checked_agent_port(a, (const Pb__Node *)n) != 0)
-			views_mark_dirty(a, INGRESS, PEER, n->id);
 }
 
 /* ---- indexes ---- */

@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "manager/http/site.h"
-#include "manager/store/features.h"
 #include "proto/condition/task.h"
 #include "proto/data/volume_group.h"
 #include "proto/local_data.h"
@@ -228,8 +227,7 @@ bool maintenance_apply(const struct store_tx *tx, const Pb__Service *s, Pb__Http
 	const struct store *store = store_tx_get_store(tx);
 	Pb__HttpMaintenance page = PB__HTTP_MAINTENANCE__INIT;
 
-	if (s == NULL || !http_site_forwards(site) ||
-	    !store_has_feature(store, FEATURE_MAINTENANCE))
+	if (s == NULL || !http_site_forwards(site))
 		return false;
 	if (s->maintenance != NULL)
 		page = choose_page(site, s->maintenance);

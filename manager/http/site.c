@@ -7,7 +7,6 @@
 #include "manager/http/other_proxies.h"
 #include "manager/http/traefik.h"
 #include "manager/http/traefik_middleware.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/route/http_route.h"
 
@@ -175,10 +174,7 @@ static void add_route(const struct store_tx *tx, Pb__HttpSite *site, const Pb__H
 	rule->protocol = route->protocol;
 	rule->no_wait = route->no_wait;
 	rule->compress = route->compress;
-	/* An older format has no such field, and its nodes would not redirect. */
-	rule->adds_slash =
-		route->strip && format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
-					FORMAT_VERSION(0, 3);
+	rule->adds_slash = route->strip;
 	for (size_t i = 0; i < route->n_allow; i++)
 		msg_add_str(&rule->sources, &rule->n_sources, route->allow[i]);
 	if (route->rate != NULL)
@@ -260,29 +256,6 @@ static void complete_rules(Pb__HttpSite *site)
 	sw_strmap_fini(&rules, NULL);
 }
 
-/* Labels are not checked when they are stored, so they may ask for more than the format allows. */
-static void refuse_newer_rules(const Pb__Cluster *cluster, Pb__HttpSite *site)
-{
-	uint32_t format = format_version_of_cluster(cluster);
-
-	for (size_t i = 0; i < site->n_rules; i++) {
-		const char *reason;
-
-		if (site->rules[i]->n_redirects > 0 && format < FORMAT_VERSION(0, 3))
-			reason = "redirectregex needs format version 0.3";
-		else if (site->rules[i]->sticky != NULL && format < FORMAT_VERSION(0, 4))
-			reason = "a sticky cookie needs format version 0.4";
-		else if (site->rules[i]->auth != NULL && !format_has(format, FEATURE_ROUTE_LOGINS))
-			reason = "forwardauth needs format version 0.6";
-		else
-			continue;
-		sw_automsg Pb__HttpRule *old = site->rules[i];
-
-		site->rules[i] = new_stand_in(old, old->secure, PB__HTTP_ACTION__ACTION_REFUSE);
-		site_add_problem(site, "%s%s is not served: %s", old->host, old->path, reason);
-	}
-}
-
 /* Services that share a host must not overwrite each other's cookies. */
 static void name_cookies(Pb__HttpSite *site, const char *service)
 {
@@ -330,7 +303,6 @@ Pb__HttpSite *site_new(const struct site_context *context, const Pb__ServiceSpec
 	else if (reads_labels)
 		site_add_problem(
 			site, "x-http replaces its Traefik labels, passwords and logins included");
-	refuse_newer_rules(context->cluster, site);
 	name_cookies(site, spec->name);
 	if (site_find_obstacle(context->tx, spec) != NULL) {
 		site_refuse_all(site);

@@ -6,7 +6,6 @@
 #include "manager/http/traefik_advice.h"
 #include "manager/http/traefik_middleware.h"
 #include "manager/http/traefik_rule.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/route/http_auth.h"
 #include "proto/route/http_cookie.h"
@@ -336,20 +335,16 @@ static bool may_guard(const struct router *r, const struct traefik_labels *middl
 
 /* Compression changes no answer, so a router is served even if its wish can't be met in full. */
 static void settle_compression(Pb__HttpSite *site, const char *name,
-			       struct traefik_effects *effects, const Pb__Cluster *cluster)
+			       struct traefik_effects *effects)
 {
 	if (!effects->compresses)
 		return;
-	effects->rule->compress =
-		!effects->limits_compression &&
-		format_has(format_version_of_cluster(cluster), FEATURE_COMPRESSION);
+	effects->rule->compress = !effects->limits_compression;
 	if (effects->limits_compression)
 		site_add_problem(site,
 				 "the types to compress can't be chosen, so router "
 				 "%.80s" HTTP_UNCOMPRESSED_TEXT,
 				 name);
-	else if (!effects->rule->compress)
-		site_add_problem(site, "router %.80s" HTTP_UNCOMPRESSED_TEXT, name);
 	else if (effects->tunes_compression)
 		site_add_problem(site,
 				 "the options of compress are not read, so router "
@@ -373,7 +368,7 @@ static void add_routers(Pb__HttpSite *site, const Pb__ServiceSpec *spec,
 		if (failed)
 			site_add_problem(site, "router %.80s is not served: %s", *name, err.msg);
 		else
-			settle_compression(site, *name, &r.effects, context->cluster);
+			settle_compression(site, *name, &r.effects);
 		if ((!failed || may_guard(&r, &context->middlewares)) &&
 		    !add_router_rules(site, *name, &r, &context->ranks, failed))
 			unbounded_guard = *name;

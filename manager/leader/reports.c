@@ -5,13 +5,11 @@
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
 #include "manager/store/events.h"
-#include "manager/store/features.h"
 #include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
 #include "proto/container/grace_period.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/network/ports.h"
 
@@ -131,9 +129,7 @@ static const Pb__Service *stoppable_service(const struct store_tx *tx, const Pb_
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 
-	return s != NULL && task_requests_check_service(store_tx_get_store(tx), s, NULL) == 0
-		       ? s
-		       : NULL;
+	return s != NULL && task_requests_check_service(s, NULL) == 0 ? s : NULL;
 }
 
 /*
@@ -145,8 +141,6 @@ static bool was_stopped_unasked(const struct store_tx *tx, const Pb__Task *old, 
 	bool was_killed =
 		old->request != NULL && old->request->action == PB__TASK_ACTION__TASK_ACTION_KILL;
 
-	if (!store_has_feature(store_tx_get_store(tx), FEATURE_PROBLEM_CODES))
-		return false;
 	return done == old->request_done && !task_has_request(old) && !was_killed &&
 	       !stoppable_service(tx, old)->stopped;
 }
@@ -176,15 +170,14 @@ static void apply_stop(struct store_tx *tx, const Pb__Task *old, const Pb__TaskS
 		t->stopped_by_socket = false;
 	else if (stopped && !old->stopped && was_stopped_unasked(tx, old, done))
 		t->stopped_by_socket = true;
-	if (done > t->request_done && store_keeps_reasons(store_tx_get_store(tx)))
+	if (done > t->request_done)
 		msg_set_str(&t->request_error, s->request_error);
 	t->request_done = done;
 }
 
 static void apply_pause(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
 {
-	if (s->paused != old->paused && s->request_done >= old->request_done &&
-	    store_keeps_reasons(store_tx_get_store(tx)))
+	if (s->paused != old->paused && s->request_done >= old->request_done)
 		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, old->id))->paused = s->paused;
 }
 
@@ -209,8 +202,7 @@ static int64_t plausible_time_ms(const struct store_tx *tx, const Pb__Task *t, i
 /* Like apply_stop, this does not depend on the reported state. */
 static void apply_exits(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
 {
-	if (s->exits <= old->exits ||
-	    format_version_of_cluster(store_cluster(store_tx_get_store(tx))) < FORMAT_VERSION(0, 3))
+	if (s->exits <= old->exits)
 		return;
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
 
@@ -221,8 +213,7 @@ static void apply_exits(struct store_tx *tx, const Pb__Task *old, const Pb__Task
 
 static void apply_memory_kill(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
 {
-	if (s->out_of_memory_ms <= old->out_of_memory_ms ||
-	    !store_keeps_reasons(store_tx_get_store(tx)))
+	if (s->out_of_memory_ms <= old->out_of_memory_ms)
 		return;
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
 
@@ -265,8 +256,7 @@ static void apply_grace_kill(struct store_tx *tx, const Pb__Task *old, const Pb_
 {
 	bool is_new_kill = s->killed_ms != old->killed_ms;
 
-	if (s->killed_ms == 0 || (!is_new_kill && s->killed_after_ms == old->killed_after_ms) ||
-	    !store_has_feature(store_tx_get_store(tx), FEATURE_GRACE_KILLS))
+	if (s->killed_ms == 0 || (!is_new_kill && s->killed_after_ms == old->killed_after_ms))
 		return;
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
 
@@ -279,10 +269,7 @@ static void apply_grace_kill(struct store_tx *tx, const Pb__Task *old, const Pb_
 /* A node can only choose a name that looks like an ID, and only once for each of its tasks. */
 static void apply_hostname(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
 {
-	uint32_t format = format_version_of_cluster(store_cluster(store_tx_get_store(tx)));
-
-	if (s->named_after_id == 0 || old->named_after_id != 0 ||
-	    !format_has(format, FEATURE_INHERITED_HOSTNAMES))
+	if (s->named_after_id == 0 || old->named_after_id != 0)
 		return;
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, old->id);
 
@@ -292,8 +279,7 @@ static void apply_hostname(struct store_tx *tx, const Pb__Task *old, const Pb__T
 /* A node can only replace a port that the managers have chosen, and only with another such port. */
 static void apply_host_ports(struct store_tx *tx, const Pb__Task *old, const Pb__TaskStatus *s)
 {
-	if (s->n_host_ports != old->n_host_ports ||
-	    !store_has_feature(store_tx_get_store(tx), FEATURE_REPLACED_PORTS))
+	if (s->n_host_ports != old->n_host_ports)
 		return;
 	for (size_t i = 0; i < s->n_host_ports; i++) {
 		uint32_t port = s->host_ports[i];
@@ -364,8 +350,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 	t->health = s->health;
 	t->exit_code = s->exit_code;
 	t->pid = s->pid;
-	if (task_is_up(t) && (is_another_run || (t->restarts > 0 && t->up_again_ms == 0)) &&
-	    store_keeps_reasons(store_tx_get_store(tx)))
+	if (task_is_up(t) && (is_another_run || (t->restarts > 0 && t->up_again_ms == 0)))
 		t->up_again_ms = store_tx_now(tx);
 	apply_message(tx, t, s);
 }

@@ -9,7 +9,6 @@
 #include "manager/store/events.h"
 #include "proto/backup/cluster_pause.h"
 #include "proto/cluster.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <sys/param.h>
@@ -116,7 +115,7 @@ static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
 }
 
 /* Of a series of failures only the first is recorded, so that retries cost no Raft entries. */
-static void apply_result(const struct sender *s, const Pb__Cluster *c, Pb__Webhook *hook)
+static void apply_result(const struct sender *s, Pb__Webhook *hook)
 {
 	if (s->is_test)
 		hook->is_testing = false;
@@ -124,8 +123,7 @@ static void apply_result(const struct sender *s, const Pb__Cluster *c, Pb__Webho
 		hook->delivered_index = s->last_event_index;
 	if (s->post.err.code == 0)
 		msg_set_str(&hook->error, "");
-	else if ((s->is_test || *hook->error == 0) &&
-		 format_version_of_cluster(c) >= FORMAT_VERSION(0, 3))
+	else if (s->is_test || *hook->error == 0)
 		msg_set_str(&hook->error, s->post.err.msg);
 }
 
@@ -150,7 +148,7 @@ static void record_result(struct sender *s)
 	old = c->webhooks[position];
 	hook = ((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id))
 		       ->webhooks[position];
-	apply_result(s, c, hook);
+	apply_result(s, hook);
 	if (s->post.err.code != 0 && hook->delivered_index != old->delivered_index) {
 		sw_autofree char *number = sw_asprintf("%zu", position + 1);
 		sw_autofree char *message =

@@ -259,10 +259,8 @@ static void store_why_blocked(struct service_view *v)
 	Pb__Service *s = service_view_edit_service(v);
 
 	msg_set_str(&s->blocked_reason, text);
-	if (store_keeps_reasons(v->orch->store)) {
-		msg_set_str(&s->blocked_by, v->blocked.dependency ?: "");
-		s->block = v->blocked.block;
-	}
+	msg_set_str(&s->blocked_by, v->blocked.dependency ?: "");
+	s->block = v->blocked.block;
 }
 
 static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t id)

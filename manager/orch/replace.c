@@ -119,8 +119,7 @@ bool replacement_awaits_ports(struct service_view *v, const struct slot *s)
 	const Pb__ServiceSpec *spec = v->service->spec;
 
 	/* If no other task answers meanwhile, to hold this one back would keep nothing up. */
-	if (service_is_job(v->service) || !store_keeps_reasons(v->orch->store) ||
-	    !has_listening_slot(v, /* except */ NULL))
+	if (service_is_job(v->service) || !has_listening_slot(v, /* except */ NULL))
 		return false;
 	if (s != NULL ? slot_uses_start_first(v, s) : service_starts_first(v))
 		return has_route(v) || spec_known_ports(spec).n > 0;

@@ -221,8 +221,7 @@ bool slot_is_restarting(const struct service_view *v, const struct slot *s)
 
 void task_note_successor(struct service_view *v, const Pb__Task *t, Pb__Successor successor)
 {
-	if (t->successor != successor && task_state_info(t->state)->failed &&
-	    store_keeps_reasons(v->orch->store))
+	if (t->successor != successor && task_state_info(t->state)->failed)
 		service_view_edit_task(v, t)->successor = successor;
 }
 

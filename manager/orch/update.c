@@ -28,7 +28,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/placeless.h"
 #include "proto/condition/task.h"
@@ -253,8 +252,7 @@ static bool is_unschedulable(const Pb__Task *t)
 /* `old` is an outdated task, or NULL. */
 static bool goes_last(const struct service_view *v, const Pb__Task *old)
 {
-	return old != NULL && task_lacked_place_before(old, v->service->update->started_ms) &&
-	       store_has_feature(v->orch->store, FEATURE_START_CHECKS);
+	return old != NULL && task_lacked_place_before(old, v->service->update->started_ms);
 }
 
 /* Returns false unless the slot had no node before the update, and still has none. */
@@ -634,8 +632,7 @@ static void fail_update(struct service_view *v, const struct slot_tally *tally)
 	     rolls_back_by_default(v)) &&
 	    !is_rollback && v->service->prev_spec != NULL && v->service->prev_revision_id != 0) {
 		update_roll_back(v, reason);
-		if (tally->failed_task != NULL &&
-		    store_has_feature(v->orch->store, FEATURE_PROBLEM_CODES))
+		if (tally->failed_task != NULL)
 			edit_update_status(v)->failed_task_id = tally->failed_task->id;
 		return;
 	}

@@ -4,9 +4,7 @@
 #include "base/mem.h"
 #include "manager/overview/internal.h"
 #include "manager/store/events.h"
-#include "manager/store/features.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 
 /* What a candidate proposes. Any other value is the hash of a new title and kind. */
@@ -58,11 +56,6 @@ char *alert_message(const Pb__Problem *p)
 	return sw_strdup(sw_buf_str(&text));
 }
 
-static bool can_store_codes(const struct round *r)
-{
-	return store_has_feature(store_tx_get_store(r->tx), FEATURE_PROBLEM_CODES);
-}
-
 static void announce(struct round *r, const char *action, Pb__Alert *alert, const Pb__Problem *p)
 {
 	sw_autofree char *text = alert_message(p);
@@ -70,10 +63,6 @@ static void announce(struct round *r, const char *action, Pb__Alert *alert, cons
 	msg_cleanup(&alert->problem);
 	alert->problem = msg_clone(&p->base);
 	alert->from_leader = problem_find_row(p->code)->subject == ABOUT_LEADER;
-	if (!can_store_codes(r)) {
-		msg_set_str(&alert->problem->code, "");
-		alert->problem->is_remark = false;
-	}
 	add_event(r, action, p, text, NULL);
 }
 
@@ -102,7 +91,7 @@ static void consider_problem(struct round *r, const Pb__Problem *p)
 	} else if (old != NULL && is_news(p, old->problem) &&
 		   is_due(r, p->key, sw_hash_str(p->title) + p->kind)) {
 		announce(r, "change", store_tx_edit(r->tx, PB__KIND__KIND_ALERT, p->key), p);
-	} else if (old != NULL && *old->problem->code == 0 && can_store_codes(r)) {
+	} else if (old != NULL && *old->problem->code == 0) {
 		/* The alert began under an earlier release. That it has a code now is no news. */
 		alert = store_tx_edit(r->tx, PB__KIND__KIND_ALERT, p->key);
 		msg_set_str(&alert->problem->code, p->code);
@@ -142,8 +131,6 @@ void alerts_update(struct alert_candidates *c, const Pb__OverviewReply *reply, u
 	sw_auto(ordered_map) struct ordered_map listed = {0};
 	struct store_iter it = {0};
 
-	if (format_version_of_cluster(store_cluster(s)) < FORMAT_VERSION(0, 3))
-		return;
 	for (size_t i = 0; i < reply->n_problems; i++) {
 		Pb__Problem *p = reply->problems[i];
 

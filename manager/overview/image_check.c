@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/events.h"
-#include "manager/store/features.h"
 #include "proto/container.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
@@ -18,8 +17,7 @@ bool image_check_is_due(const struct store *s, int64_t now_ms)
 	const Pb__Cluster *cluster = store_cluster(s);
 
 	/* A restored cluster that is still paused must not disturb anybody outside. */
-	if (cluster == NULL || cluster->pause != NULL ||
-	    !store_has_feature(s, FEATURE_IMAGE_CHECKS))
+	if (cluster == NULL || cluster->pause != NULL)
 		return false;
 	const Pb__ImageCheck *check = cluster->image_check;
 

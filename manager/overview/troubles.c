@@ -113,7 +113,7 @@ static void add_to_groups(struct ordered_map *groups, const struct survey *sv, c
 			ordered_map_pair_key(sw_hash_str(t->phrase), sw_hash_str(subject));
 		struct trouble_group *g = ordered_map_get(groups, key);
 
-		/* node_problems.c lists the faults, along with those of older nodes. */
+		/* node_problems.c lists the faults. */
 		if (!is_heard || !is_wanted || t->fault != PB__NODE_FAULT__FAULT_NONE)
 			continue;
 		if (g == NULL) {

@@ -426,9 +426,8 @@ static char *describe_newer_data(const struct sched *s, const struct home_node *
 {
 	const struct node_info *n = node_info_get(s, h->group->newer->node_id);
 	const char *hostname = n != NULL ? node_info_hostname(n) : "a removed node";
-	bool is_live =
-		n != NULL && claims_are_heeded(s->store) &&
-		held_data_epoch(held_data_find(n->node, h->volume)) >= h->group->newer->epoch;
+	bool is_live = n != NULL && held_data_epoch(held_data_find(n->node, h->volume)) >=
+					    h->group->newer->epoch;
 	sw_autofree char *command = tie_command(is_live ? "adopt" : "promote", h->volume);
 
 	if (is_live)

@@ -77,7 +77,7 @@ static char *describe(const struct task_group *g, const struct node_info **nodes
 	}
 	if (is_global && n_listed < n_nodes)
 		sw_buf_addf(&names, " (other nodes that lack a line: %zu)", n_nodes - n_listed);
-	return sw_asprintf("%s %s" NEEDS_GRANTS_INFIX "add %s to /etc/swarm/agent.conf on %s, "
+	return sw_asprintf("%s %s needs privileges: add %s to /etc/swarm/agent.conf on %s, "
 			   "and restart the agent there",
 			   g->revision->task->standalone != NULL ? "container" : "service",
 			   g->service->spec->name, sw_buf_str(&lines), sw_buf_str(&names));

@@ -183,7 +183,7 @@ void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t 
 {
 	struct store_tx *tx = store_tx_new(s->store, 0);
 	const struct check c = {.sched = s, .tx = tx, .name = name};
-	const Pb__Node *n = claims_are_heeded(s->store) ? next_claimant(&c, 0, NULL) : NULL;
+	const Pb__Node *n = next_claimant(&c, 0, NULL);
 	sw_autofree char *adopt = tie_command("adopt", name);
 
 	if (n != NULL) {
@@ -194,7 +194,7 @@ void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t 
 		sw_buf_addf(b, "To go on with %s, run: %s %s. ",
 			    next_claimant(&c, 0, n) == NULL ? "it" : "one copy", adopt,
 			    next_claimant(&c, 0, n) == NULL ? n->description->hostname : "NODE");
-	} else if (claims_are_heeded(s->store) && (n = holders_find_namesake(s, home_id)) != NULL) {
+	} else if ((n = holders_find_namesake(s, home_id)) != NULL) {
 		sw_buf_addf(b, "If that host has joined again, run: %s %s. ", adopt,
 			    n->description->hostname);
 	}
@@ -394,8 +394,7 @@ void holders_check_home(const struct sched *s, const struct store_tx *tx,
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(16384);
 	struct check c = {s, tx, g, t};
 
-	if (!claims_are_heeded(s->store) || home->obstacle != NULL ||
-	    g->revision->task->standalone != NULL)
+	if (home->obstacle != NULL || g->revision->task->standalone != NULL)
 		return;
 	if (home->group == NULL && (!is_firm || destination_of(&c, home) == NULL))
 		draw_to_data(&c, ties, home);

@@ -4,7 +4,6 @@
  */
 #include "manager/sched/returns.h"
 
-#include "manager/store/features.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/revision.h"
@@ -71,8 +70,7 @@ struct ordered_map returns_find_containers(const struct store_tx *tx, const Pb__
 	struct ordered_map last_by_place = {0};
 	struct store_iter it = {0};
 
-	if (s == NULL || service_is_job(s) || !spec_follows_compose(s->spec) ||
-	    !store_has_feature(store, FEATURE_LASTING_IDS))
+	if (s == NULL || service_is_job(s) || !spec_follows_compose(s->spec))
 		return last_by_place;
 	for (const Pb__Task *t; (t = store_next_service_task(store, s->id, &it)) != NULL;) {
 		struct ordered_map_key place = ordered_map_pair_key(t->slot, t->node_id);

@@ -18,7 +18,6 @@
 #include "base/str.h"
 #include "manager/data/companions.h"
 #include "manager/sched/returns.h"
-#include "manager/store/features.h"
 #include "manager/store/reasons.h"
 #include "proto/condition/legacy.h"
 #include "proto/condition/placeless.h"
@@ -330,7 +329,7 @@ static void set_wait_reason(struct pass *p, uint64_t task_id, struct wait_cause 
 	Pb__Task *edited = store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id);
 
 	task_set_message(p->tx, edited, cause.reason, message);
-	if (cause.filter != NULL && store_keeps_reasons(p->sched->store))
+	if (cause.filter != NULL)
 		msg_set_str(&edited->refused_by, cause.filter);
 	p->n_new_wait_reasons++;
 }
@@ -532,8 +531,7 @@ static bool leaves_room_to_update(const struct task_group *g, const Pb__Task *t)
 {
 	const Pb__Service *s = g->service;
 
-	if (s == NULL || !service_is_updating(s) || *s->blocked_reason != 0 ||
-	    !store_has_feature(g->store, FEATURE_START_CHECKS))
+	if (s == NULL || !service_is_updating(s) || *s->blocked_reason != 0)
 		return false;
 	return t->revision_id != s->revision_id && s->spec->replicas > 1 &&
 	       task_lacked_place_before(t, s->update->started_ms);

@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/scope/owner.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 
 enum { REMOVED_VOLUME_MS = 10 * 60 * 1000 };
@@ -35,8 +34,6 @@ void event_owners_record(struct store_tx *tx)
 	struct store_iter it = {0};
 	struct store_change change;
 
-	if (format_version_of_cluster(store_cluster(store_tx_get_store(tx))) < FORMAT_VERSION(0, 4))
-		return;
 	while (store_tx_next_change(tx, PB__KIND__KIND_EVENT, &it, &change)) {
 		Pb__Event *e = (Pb__Event *)change.new;
 		sw_autofree char *owner = e != NULL ? event_owners_of_subject(tx, e) : NULL;

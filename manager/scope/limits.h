@@ -4,7 +4,7 @@
  * or "WHAT <= NUMBER" is also met by a stricter number.
  *
  * Project.given stores the limits of each use as one more item, "limit of PHRASE: LIMIT; LIMIT".
- * Release 0.4 ignores those items, so they need no format version. This module does no I/O.
+ * This module does no I/O.
  */
 #pragma once
 

@@ -6,9 +6,6 @@
 
 #include "manager/store/tx.h"
 
-/** Whether the cluster's format has the fields that proto/condition prefers to its guesses. */
-bool store_keeps_reasons(const struct store *store);
-
 /** `t` must be editable. Also clears the fields that gave details of the last message. */
 void task_set_message(const struct store_tx *tx, Pb__Task *t, Pb__TaskReason reason,
 		      const char *message);

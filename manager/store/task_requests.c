@@ -3,15 +3,11 @@
 #include "manager/store/anchors.h"
 #include "manager/store/reasons.h"
 #include "proto/condition/task.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
-int task_requests_check_service(const struct store *store, const Pb__Service *s,
-				struct sw_error *err)
+int task_requests_check_service(const Pb__Service *s, struct sw_error *err)
 {
-	uint32_t format = format_version_of_cluster(store_cluster(store));
-
 	if (s->removing)
 		return sw_fail(err, SW_EPRECOND, "service %s is being removed", s->spec->name);
 	if (service_is_job(s))
@@ -24,12 +20,6 @@ int task_requests_check_service(const struct store *store, const Pb__Service *s,
 			       "service %s was not deployed by Compose's rules, so it can't be "
 			       "stopped or started: scale it, or deploy it with \"swarmctl up\"",
 			       s->spec->name);
-	if (format < FORMAT_VERSION(0, 3))
-		return sw_fail(err, SW_EPRECOND,
-			       "stopping and starting a service needs format version 0.3, but "
-			       "the cluster still uses format version %s: see \"swarmctl cluster "
-			       "inspect\"",
-			       format_version_text(format).text);
 	return 0;
 }
 

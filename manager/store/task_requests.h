@@ -3,9 +3,8 @@
 
 #include "manager/store/tx.h"
 
-/** Whether the service's containers can be stopped, which Compose's rules and format 0.3 allow. */
-int task_requests_check_service(const struct store *store, const Pb__Service *s,
-				struct sw_error *err) SW_MUST_CHECK;
+/** Whether the service's containers can be stopped, which only Compose's rules allow. */
+int task_requests_check_service(const Pb__Service *s, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Gives the task a copy of `request` with the next serial, unless there is nothing to do. A stopped
  * task that is outdated or can't run on its node is shut down, so that a successor starts instead.

@@ -253,24 +253,10 @@ int store_tx_check_format_version(const struct store_tx *tx, struct sw_error *er
 
 	if (format_version >= newest_supported_format)
 		return 0;
-	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL;) {
-		const struct format_requirement *unmet_requirement =
-			e->object != NULL
-				? format_find_unsupported(format_requirements, format_version,
-							  &e->object->base)
-				: NULL;
-
-		if (unmet_requirement != NULL)
-			return sw_fail(err, SW_EPRECOND,
-				       "%s%s%s needs format version %s, but the cluster still "
-				       "uses format version %s: see \"swarmctl cluster inspect\"",
-				       unmet_requirement->message->short_name,
-				       unmet_requirement->field != NULL ? "." : "",
-				       unmet_requirement->field != NULL ? unmet_requirement->field
-									: "",
-				       format_version_text(unmet_requirement->min_version).text,
-				       format_version_text(format_version).text);
-	}
+	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL;)
+		if (e->object != NULL &&
+		    format_check_message(format_version, &e->object->base, err) != 0)
+			return SW_EPRECOND;
 	return 0;
 }
 

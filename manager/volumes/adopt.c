@@ -515,9 +515,6 @@ int volumes_adopt(struct store_tx *tx, const struct sched *sched, const Pb__Volu
 	sw_autostrv char **names = NULL;
 	int rc;
 
-	if (!claims_are_heeded(store_tx_get_store(tx)))
-		return sw_fail(err, SW_EPRECOND,
-			       "adopting data needs format version 0.3 (swarmctl cluster inspect)");
 	if (*kept != 0 && a.kept_suffix != member_kept_suffix(kept))
 		return sw_fail(err, SW_EINVAL, "--from %.200s: expected %.200s.kept-NUMBER",
 			       r->kept, r->volume);

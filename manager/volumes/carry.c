@@ -9,7 +9,6 @@
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "proto/container.h"
-#include "proto/format_version.h"
 #include "proto/task_state.h"
 #include "proto/volume_name.h"
 
@@ -57,16 +56,9 @@ static int check_source(const struct store_tx *tx, const Pb__VolumeCopy *from, s
 	const Pb__Node *n = store_node(store, from->node_id);
 	struct store_iter it = {0};
 
-	if (format_version_of_cluster(store_cluster(store)) < FORMAT_VERSION(0, 4))
-		return sw_fail(err, SW_EPRECOND,
-			       "that needs format version 0.4 (swarmctl update "
-			       "--data-format-upgrade now)");
 	if (!row_node_is_ready(store, from->node_id) || n->description == NULL)
 		return sw_fail(err, SW_EPRECOND, "its node, %s, is down",
 			       row_node_name(store, from->node_id));
-	if (n->description->format_version < FORMAT_VERSION(0, 4))
-		return sw_fail(err, SW_EPRECOND, "its node, %s, needs release 0.4",
-			       n->description->hostname);
 	if (g != NULL && (!row_primary_can_serve(store, g) || !group_is_established(g)))
 		return sw_fail(err, SW_EPRECOND, "its node can't provide it now (swarmctl status)");
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;) {
@@ -170,10 +162,8 @@ static void continue_series(const struct store_tx *tx, Pb__GroupMember *m, const
 {
 	const Pb__VolumeGroup *g = copies_find_group(tx, from);
 	const Pb__GroupMember *original = g != NULL ? group_find_member(g, from) : NULL;
-	bool stores_series = format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
-			     FORMAT_VERSION(0, 5);
 
-	if (original != NULL && stores_series)
+	if (original != NULL)
 		m->series = member_series(original);
 }
 

@@ -9,7 +9,6 @@
 #include "manager/data/left_behind.h"
 #include "manager/data/places.h"
 #include "manager/data/replaced_data.h"
-#include "manager/store/features.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/mounters.h"
 #include "manager/volumes/row.h"
@@ -247,23 +246,14 @@ int carry_plan_losses(struct data_review *r, uint64_t stack_id, Pb__StackApplyRe
 	return 0;
 }
 
-Pb__CarryList *carry_plan_record_offers(const struct data_review *r, uint64_t generation)
+void carry_plan_record_offers(const struct data_review *r, uint64_t generation)
 {
-	Pb__CarryList *offers = msg_new(&pb__carry_list__descriptor);
-	bool has_history = store_has_feature(store_tx_get_store(r->tx), FEATURE_DATA_HISTORY);
-
 	for (size_t i = 0; i < r->losses.n; i++) {
 		const struct loss *l = &r->losses.items[i];
 
-		if (!loss_is_for_carry_data(l) || !l->can_carry || l->has_rival || l->is_carried)
-			continue;
-		if (has_history)
+		if (loss_is_for_carry_data(l) && l->can_carry && !l->has_rival && !l->is_carried)
 			left_behind_note_offer(r->tx, l, generation);
-		else
-			msg_add(&offers->items, &offers->n_items,
-				make_offer(l->from, l->to, l->place, l->heir_id));
 	}
-	return offers;
 }
 
 /* ---- a pair that the user names ---- */

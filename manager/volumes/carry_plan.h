@@ -12,11 +12,8 @@ int carry_plan_losses(struct data_review *r, uint64_t stack_id, Pb__StackApplyRe
 /** Likewise, for the pairs in the review's terms. */
 int carry_plan_pairs(struct data_review *r, Pb__StackApplyReply *reply,
 		     struct sw_error *err) SW_MUST_CHECK;
-/**
- * Notes which losses a later --carry-data may copy. Before format 0.6, the generation stores them, so they
- * are returned instead. The caller frees the result.
- */
-Pb__CarryList *carry_plan_record_offers(const struct data_review *r, uint64_t generation);
+/** Notes which losses a later --carry-data may copy. */
+void carry_plan_record_offers(const struct data_review *r, uint64_t generation);
 /** For `volume carry`. The caller restarts the services for which carry_begins_for then holds. */
 int carry_plan_request(struct store_tx *tx, const Pb__VolumeCarryRequest *request,
 		       Pb__VolumeCarryReply *reply, struct sw_error *err) SW_MUST_CHECK;

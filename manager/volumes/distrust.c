@@ -30,7 +30,7 @@ void volumes_distrust_records(struct store_tx *tx)
 	while ((o = store_next(s, PB__KIND__KIND_NODE, &nodes)) != NULL) {
 		Pb__NodeDescription *d;
 
-		if (((const Pb__Node *)o)->description == NULL || !claims_are_heeded(s))
+		if (((const Pb__Node *)o)->description == NULL)
 			continue;
 		d = ((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, o->id))->description;
 		d->data = d->data ?: msg_new(&pb__data_inventory__descriptor);

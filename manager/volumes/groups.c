@@ -239,7 +239,7 @@ static bool wind_up(struct group_view *v)
 static void look_for_newer_data(const struct groups *groups, const struct store_tx *tx,
 				Pb__VolumeGroup *g)
 {
-	for (size_t i = 0; claims_are_heeded(groups->store) && i < g->n_members; i++) {
+	for (size_t i = 0; i < g->n_members; i++) {
 		const Pb__GroupMember *m = g->members[i];
 
 		for (const Pb__Node *n = NULL;

@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "proto/format_version.h"
 #include "proto/task_state.h"
 
 enum use { USE_UNKNOWN, USE_NONE, USE_WRITTEN };
@@ -79,8 +78,6 @@ void left_out_add_service(const struct store_tx *tx, const Pb__Service *s, bool 
 			  struct sw_buf *list)
 {
 	sw_auto(ties) struct ties ties = ties_of_slot(s, 1);
-	bool gives_names = format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
-			   FORMAT_VERSION(0, 4);
 
 	for (const struct tie *tie = ties.items;
 	     !s->one_off && tie != NULL && tie < ties.items + ties.n; tie++) {
@@ -92,7 +89,7 @@ void left_out_add_service(const struct store_tx *tx, const Pb__Service *s, bool 
 		if (!tie_is_unnamed(tie->name)) {
 			if (tie->hold != HOLD_NONE && !can_be_member(tx, s, tie))
 				add(list, s, "", name);
-		} else if (use == USE_WRITTEN || tie->hold == HOLD_NONE || !gives_names) {
+		} else if (use == USE_WRITTEN || tie->hold == HOLD_NONE) {
 			add_anonymous(s, use, list);
 		}
 	}

@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/history.h"
-#include "manager/store/features.h"
 #include "manager/volumes/history_view.h"
 #include "manager/volumes/row.h"
 #include "proto/data/held_data.h"
@@ -131,9 +130,7 @@ static bool describe_unmounted(const struct store *s, const Pb__VolumeCopy *c, b
 		l->since_ms = last->left_ms;
 		return is_deployed;
 	}
-	/* Before that feature, a record does not say whether a removed user was a one-off. */
-	bool may_return = !is_deployed || c->last_user_is_one_off ||
-			  !store_has_feature(s, FEATURE_LASTING_GUARDS);
+	bool may_return = !is_deployed || c->last_user_is_one_off;
 
 	for (size_t i = 0; i < c->n_users; i++) {
 		const Pb__Service *user = store_service(s, c->users[i]->service_id);

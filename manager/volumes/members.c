@@ -6,12 +6,10 @@
 #include "manager/data/claims.h"
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
-#include "manager/store/features.h"
 #include "manager/volumes/sync.h"
 #include "proto/adopt_record.h"
 #include "proto/container.h"
 #include "proto/data/project_mount.h"
-#include "proto/format_version.h"
 #include "proto/node/node_fault.h"
 #include "proto/task_state.h"
 #include "proto/volume_name.h"
@@ -153,14 +151,13 @@ static void add_policy(Pb__VolumePolicy *sum, const Pb__VolumePolicy *p)
 }
 
 /* A project's keys give a group only what the keys of its members have left open. */
-static void add_defaults(const struct store_tx *tx, Pb__VolumePolicy *sum, const Pb__Stack *stack)
+static void add_defaults(Pb__VolumePolicy *sum, const Pb__Stack *stack)
 {
 	const Pb__VolumePolicy *p = members_default_policy(stack);
 
 	if (sum->backup == NULL && p->backup != NULL) {
 		sum->backup = msg_clone_of(Pb__BackupPolicy, p->backup);
-		if (store_has_feature(store_tx_get_store(tx), FEATURE_PROJECT_BACKUPS))
-			msg_set_str(&sum->project, stack->name);
+		msg_set_str(&sum->project, stack->name);
 	}
 	if (sum->standby_every_ms == 0 && sum->sync_size == 0 && p->standby_every_ms != 0) {
 		sum->standby_every_ms = p->standby_every_ms;
@@ -240,7 +237,7 @@ static void gather_from_copies(const struct store_tx *tx, struct gathering *x)
 		const Pb__Stack *stack = find_stack_with_default(tx, x->copies[i]);
 
 		if (stack != NULL)
-			add_defaults(tx, x->policy, stack);
+			add_defaults(x->policy, stack);
 	}
 	if (x->policy->sync_size != 0)
 		x->policy->standby_every_ms = 0;
@@ -357,9 +354,7 @@ static void add_member(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember 
 			g->discarded[i] = g->discarded[--g->n_discarded];
 		}
 	msg_add(&g->members, &g->n_members, owned_member);
-	if (format_version_of_cluster(store_cluster(store_tx_get_store(tx))) >=
-	    FORMAT_VERSION(0, 4))
-		owned_member->joined_ms = group_backup(g)->instant_ms != 0 ? store_tx_now(tx) : 0;
+	owned_member->joined_ms = group_backup(g)->instant_ms != 0 ? store_tx_now(tx) : 0;
 	sync_recheck(tx, g);
 	if (g->sync != NULL && g->sync->n_lacks < MEMBERS_MAX)
 		msg_add_str(&g->sync->lacks, &g->sync->n_lacks, owned_member->name);
@@ -368,7 +363,7 @@ static void add_member(struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember 
 	for (size_t i = 0; i < g->n_mirrors; i++) {
 		Pb__GroupMirror *m = g->mirrors[i];
 
-		if (!claims_are_heeded(store_tx_get_store(tx)) || m->n_lacks >= MEMBERS_MAX)
+		if (m->n_lacks >= MEMBERS_MAX)
 			m->instant_ms = 0;
 		else if (m->instant_ms != 0 && !group_mirror_lacks(m, owned_member->name))
 			msg_add_str(&m->lacks, &m->n_lacks, owned_member->name);
@@ -645,10 +640,6 @@ int members_check_node(const struct store_tx *tx, const struct sched *sched,
 			       node_task_fault(d));
 	if (group_policy(g)->sync_size != 0 && sync_check_node(g, n, err) != 0)
 		return SW_EPRECOND;
-	for (size_t i = 0; d->format_version < FORMAT_VERSION(0, 4) && i < g->n_members; i++)
-		if (volume_name_is_anonymous(g->members[i]->name) || *g->members[i]->copy_from != 0)
-			return sw_fail(err, SW_EPRECOND, "%s needs release 0.4 for this data",
-				       name);
 	if (*g->arch != 0 && d->platform != NULL && !sw_streq(g->arch, d->platform->arch))
 		return sw_fail(err, SW_EPRECOND,
 			       "%s is an %s host, and programs may misread data from an %s host",

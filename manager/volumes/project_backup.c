@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/store/features.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
@@ -52,9 +51,7 @@ static Pb__ProjectRun *describe_run(const struct store_tx *tx, const char *name,
 	joint->instant_per_node =
 		policy != NULL && policy->backup != NULL && policy->backup->instant_per_node;
 	joint->point = msg_new(&pb__project_point__descriptor);
-	if (store_has_feature(store_tx_get_store(tx), FEATURE_MOUNT_RECORDS))
-		unsaved_mounts_list(tx, name, data, &joint->point->unsaved,
-				    &joint->point->n_unsaved);
+	unsaved_mounts_list(tx, name, data, &joint->point->unsaved, &joint->point->n_unsaved);
 	if (stack == NULL)
 		return joint;
 	joint->point->release = project_release_of(stack);
@@ -154,16 +151,14 @@ static bool is_retry(const struct store_tx *tx, const Pb__VolumeGroup *g,
 {
 	const Pb__GroupBackup *b = group_backup(g);
 
-	return store_has_feature(store_tx_get_store(tx), FEATURE_PAUSE_FORECASTS) &&
-	       *b->error != 0 &&
+	return *b->error != 0 &&
 	       schedule->find_time_after(schedule->arg, b->started_ms) > store_tx_now(tx);
 }
 
 /* Tells the agent what it needs to remove old backups afterward. */
 static void set_retention_terms(const struct store_tx *tx, Pb__VolumeGroup *g, bool is_extra)
 {
-	if (!g->backup->is_running ||
-	    !store_has_feature(store_tx_get_store(tx), FEATURE_OWN_RETENTION))
+	if (!g->backup->is_running)
 		return;
 	g->backup->is_extra = is_extra;
 	retentions_add_for_run(tx, g, g->backup);
@@ -379,14 +374,7 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 	sw_auto(run) struct run run = {tx, r->stack};
 	sw_autostrv char **names = project_list_data(tx, r->stack);
 	const Pb__BackupTarget *target = NULL;
-	int rc = store_require_feature(store_tx_get_store(tx), FEATURE_PROJECT_BACKUPS,
-				       "a project's backup", err);
 
-	if (rc == 0 && r->is_before_deploy)
-		rc = store_require_feature(store_tx_get_store(tx), FEATURE_UNDO,
-					   "a backup before a deploy", err);
-	if (rc != 0)
-		return rc;
 	add_returning_data(tx, r, &names);
 	make_groups(tx, names, reply);
 	warn_of_left_out_data(tx, r->stack, reply);
@@ -395,7 +383,8 @@ int project_back_up(struct store_tx *tx, const Pb__StackBackupRequest *r,
 	load_groups(&run, names);
 	if (run.groups.n == 0)
 		return fail_without_data(tx, r->stack, reply, err);
-	rc = project_find_target(tx, r->stack, r->target, &target, err) ?: check_groups(&run, err);
+	int rc = project_find_target(tx, r->stack, r->target, &target, err)
+			 ?: check_groups(&run, err);
 	if (rc != 0)
 		return rc;
 	run.target = target->spec->name;

@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/store/features.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
@@ -427,13 +426,9 @@ int project_promote(struct store_tx *tx, const Pb__StackPromoteRequest *r,
 		    Pb__StackPromoteReply *reply, struct sw_error *err)
 {
 	sw_auto(promotion) struct promotion p = {tx, store_tx_get_store(tx), r->stack, reply};
-	int rc = store_require_feature(p.store, FEATURE_PROJECT_STANDBYS, "a project's promotion",
-				       err);
 
-	if (rc != 0)
-		return rc;
 	load_pieces(&p);
-	rc = choose_copies(&p, r->common_instant, err) ?: check_pieces(&p, err);
+	int rc = choose_copies(&p, r->common_instant, err) ?: check_pieces(&p, err);
 	if (rc != 0)
 		return rc;
 	describe(&p);

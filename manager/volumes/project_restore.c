@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/store/features.h"
 #include "manager/volumes/joint_restore.h"
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_data.h"
@@ -235,14 +234,10 @@ static void doubt_other_groups(const struct restore *x, char *const *names)
 	}
 }
 
-/* A client of release 0.5 returns the sentences instead of the keys. */
-static bool is_accepted(const Pb__StackRestoreRequest *request, uint64_t key, const char *sentence)
+static bool is_accepted(const Pb__StackRestoreRequest *request, uint64_t key)
 {
 	for (size_t i = 0; i < request->n_accepted_keys; i++)
 		if (request->accepted_keys[i] == key)
-			return true;
-	for (size_t i = 0; i < request->n_accepted; i++)
-		if (sw_streq(request->accepted[i], sentence))
 			return true;
 	return false;
 }
@@ -251,7 +246,7 @@ static int check_doubts_are_accepted(const Pb__StackRestoreRequest *request,
 				     const Pb__StackRestoreReply *reply, struct sw_error *err)
 {
 	for (size_t i = 0; i < reply->n_doubts; i++)
-		if (!is_accepted(request, reply->coded_doubts[i]->key, reply->doubts[i]))
+		if (!is_accepted(request, reply->coded_doubts[i]->key))
 			return sw_fail(err, SW_EPRECOND, "nothing was restored, because %.400s",
 				       reply->doubts[i]);
 	return 0;
@@ -313,8 +308,8 @@ static bool can_spare(const struct restore *x, const Pb__VolumeGroup *g)
 {
 	const struct store *s = store_tx_get_store(x->tx);
 
-	return store_has_feature(s, FEATURE_MOUNT_RECORDS) && g->sync == NULL &&
-	       g->operation->target_id == g->primary_id && row_primary_can_serve(s, g);
+	return g->sync == NULL && g->operation->target_id == g->primary_id &&
+	       row_primary_can_serve(s, g);
 }
 
 static void start_empty(const struct restore *x, Pb__GroupMember *m)
@@ -435,16 +430,13 @@ int project_restore_request(struct store_tx *tx, const Pb__StackRestoreRequest *
 			    Pb__StackRestoreReply *reply, struct sw_error *err)
 {
 	const struct store *s = store_tx_get_store(tx);
-	int rc = store_require_feature(s, FEATURE_PROJECT_BACKUPS, "a project's restore", err);
 
-	if (rc != 0)
-		return rc;
 	if (!r->dry_run)
 		return project_restore_begin(tx, r, reply, err)
 			       ?: check_doubts_are_accepted(r, reply, err);
 	struct store_tx *draft = store_tx_new(s, store_tx_now(tx));
+	int rc = project_restore_begin(draft, r, reply, err);
 
-	rc = project_restore_begin(draft, r, reply, err);
 	store_tx_free(draft);
 	return rc;
 }

@@ -9,7 +9,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/store/features.h"
 #include "manager/volumes/joint_restore.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/project_restore.h"
@@ -342,8 +341,7 @@ int project_undo_request(struct store_tx *tx, const Pb__StackUndoRequest *r,
 	const struct store *s = store_tx_get_store(tx);
 	sw_auto(undo) struct undo u = {tx, s, r, reply};
 
-	if (store_require_feature(s, FEATURE_UNDO, "an undo", err) != 0 ||
-	    find_entry(s, r, &u.entry, err) != 0)
+	if (find_entry(s, r, &u.entry, err) != 0)
 		return err->code;
 	reply->entry = msg_clone_of(Pb__DataChange, u.entry);
 	if (r->confirmed_key == 0)

@@ -3,7 +3,6 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
-#include "manager/store/features.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/reconcile.h"
@@ -11,8 +10,6 @@
 #include "manager/volumes/sync.h"
 #include "proto/backup/backup_command.h"
 #include "proto/backup/backup_rules.h"
-#include "proto/format_features.h"
-#include "proto/format_version.h"
 
 enum { TEXT_MAX_BYTES = 400, KEPT_PER_MEMBER_MAX = 2 };
 
@@ -71,7 +68,7 @@ static void record_deleting(struct store_tx *tx, const char *target_name, Pb__De
 	bool is_news = target != NULL && deleting != PB__DELETING__DELETING_NOT_TRIED &&
 		       is_refused != (bool)target->refuses_deleting;
 
-	if (is_news && store_has_feature(s, FEATURE_OBSERVED_BACKUPS)) {
+	if (is_news) {
 		Pb__BackupTarget *edited =
 			store_tx_edit(tx, PB__KIND__KIND_BACKUP_TARGET, target->id);
 
@@ -79,8 +76,7 @@ static void record_deleting(struct store_tx *tx, const char *target_name, Pb__De
 	}
 }
 
-static void record_failed_command(const struct store_tx *tx, Pb__VolumeGroup *g,
-				  const Pb__GroupBackup *outcome)
+static void record_failed_command(Pb__VolumeGroup *g, const Pb__GroupBackup *outcome)
 {
 	const char *failure = backup_command_find_failure(outcome->failed_commands,
 							  outcome->n_failed_commands, g->id);
@@ -88,8 +84,7 @@ static void record_failed_command(const struct store_tx *tx, Pb__VolumeGroup *g,
 
 	while (b->n_failed_commands > 0)
 		msg_free(&b->failed_commands[--b->n_failed_commands]->base);
-	if (failure == NULL ||
-	    !store_has_feature(store_tx_get_store(tx), FEATURE_BACKUP_COMMANDS)) {
+	if (failure == NULL) {
 		b->incomplete_since_ms = 0;
 		return;
 	}
@@ -108,7 +103,7 @@ static void record_outcome(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__Gr
 								       : store_tx_now(tx);
 		set_text(&b->snapshot, outcome->snapshot);
 		set_text(&b->warning, outcome->warning);
-		record_failed_command(tx, g, outcome);
+		record_failed_command(g, outcome);
 	}
 	if (outcome->check == PB__REPOSITORY_CHECK__CHECK_FOUND_DAMAGE)
 		msg_set_str(&b->warning, "");
@@ -282,7 +277,6 @@ static bool awaits_adoption(const Pb__VolumeGroup *g, const Pb__VolumeReport *r)
 void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 {
 	sw_automsg Pb__VolumeGroup *g = row_load(tx, r->group_id);
-	uint32_t format = format_version_of_cluster(store_cluster(store_tx_get_store(tx)));
 	Pb__GroupMirror *m;
 
 	if (g == NULL || !group_involves_node(g, r->node_id))
@@ -298,20 +292,17 @@ void volumes_apply_report(struct store_tx *tx, const Pb__VolumeReport *r)
 			g->newer->node_id = r->node_id;
 			g->newer->epoch = r->newer_epoch;
 		}
-		if (r->node_id == g->primary_id && format_has(format, FEATURE_MOUNT_RECORDS))
+		if (r->node_id == g->primary_id) {
 			record_own_paths(g, r);
-		if (r->node_id == g->primary_id)
 			record_primary(g, r);
-		if (format >= FORMAT_VERSION(0, 4)) {
-			record_positions(g, r, store_tx_now(tx));
-			if (r->node_id == g->primary_id)
-				record_step_back(tx, g, r);
 		}
+		record_positions(g, r, store_tx_now(tx));
+		if (r->node_id == g->primary_id)
+			record_step_back(tx, g, r);
 		if (g->state != PB__GROUP_STATE__GROUP_STEADY)
 			record_step(g, r);
 		record_set_aside(tx, g, r);
-		if (format_has(format, FEATURE_PAUSE_FORECASTS))
-			record_forecast(g, r);
+		record_forecast(g, r);
 		if ((m = group_find_mirror(g, r->node_id)) != NULL)
 			record_mirror(g, m, r, store_tx_now(tx));
 	}

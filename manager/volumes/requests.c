@@ -7,7 +7,6 @@
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
 #include "manager/store/access.h"
-#include "manager/store/features.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_data.h"
@@ -485,8 +484,7 @@ void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *err
 	int64_t retry_ms = store_tx_now(tx) + BACKUP_RETRY_MS;
 
 	b->is_running = false;
-	if (store_has_feature(store_tx_get_store(tx), FEATURE_UNDO))
-		b->ended_ms = store_tx_now(tx);
+	b->ended_ms = store_tx_now(tx);
 	while (b->n_items > 0)
 		msg_free(&b->items[--b->n_items]->base);
 	drop_retentions(b);
@@ -551,16 +549,14 @@ void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *t
 	const Pb__Node *runner = NULL;
 	struct sw_error err;
 
-	if (store_has_feature(s, FEATURE_OBSERVED_BACKUPS))
-		keep_result(g);
+	keep_result(g);
 	b->run = row_new_token(tx, b->run ^ g->id);
 	b->is_scheduled = is_scheduled;
 	b->is_extra = b->is_retry = false;
 	b->is_running = true;
 	drop_retentions(b);
 	msg_set_str(&b->target, target_name);
-	if (store_has_feature(s, FEATURE_PROJECT_BACKUPS))
-		describe_for_snapshot(tx, g);
+	describe_for_snapshot(tx, g);
 	if (volumes_find_target(tx, "", b->target, &target, &err) != 0 ||
 	    volumes_find_runner(s, target->spec, &runner, &err) != 0 ||
 	    check_primary_can_serve(s, g, &err) != 0) {
@@ -718,8 +714,7 @@ int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__
 	g->operation->unpacker_id = runner->id;
 	msg_set_str(&g->operation->backup_target, target->spec->name);
 	msg_set_str(&g->operation->snapshot, r->snapshot);
-	if (store_has_feature(s, FEATURE_PROJECT_BACKUPS))
-		continue_series(r, g);
+	continue_series(r, g);
 	row_save(tx, g);
 	reply->group_id = g->id;
 	return 0;

@@ -2,7 +2,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "manager/volumes/awaited.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/restore_scope.h"
@@ -75,8 +74,7 @@ static void add_piece_as_sent(const struct planner *p, const Pb__BackupSnapshot 
 {
 	struct restore_plan *plan = p->plan;
 
-	if (s->point == NULL || !member_name_is_valid(name) || plan->n_pieces == PIECES_MAX ||
-	    !store_has_feature(store_tx_get_store(p->tx), FEATURE_MOUNT_RECORDS))
+	if (s->point == NULL || !member_name_is_valid(name) || plan->n_pieces == PIECES_MAX)
 		return;
 	for (size_t i = 0; i < s->point->n_unsaved; i++) {
 		const Pb__BackupItem *item = s->point->unsaved[i];

@@ -5,7 +5,6 @@
 #include "base/str.h"
 #include "manager/volumes/members.h"
 #include "proto/data/held_data.h"
-#include "proto/format_version.h"
 #include "proto/standby/sync_state.h"
 #include "proto/standby/sync_support.h"
 
@@ -241,10 +240,9 @@ static void record_checks(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t node
 	const struct store *store = store_tx_get_store(tx);
 	Pb__SyncDisk *s = g->sync;
 
-	if (s->audit == NULL &&
-	    format_version_of_cluster(store_cluster(store)) >= FORMAT_VERSION(0, 4))
+	if (s->audit == NULL)
 		s->audit = msg_new(&pb__sync_audit__descriptor);
-	if (s->audit == NULL || c == NULL || (node_id != g->primary_id && node_id != s->standby_id))
+	if (c == NULL || (node_id != g->primary_id && node_id != s->standby_id))
 		return;
 	if (node_id == g->primary_id && c->tally > s->audit->primary_tally)
 		s->audit->primary_tally = c->tally;

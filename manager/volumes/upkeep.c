@@ -1,7 +1,6 @@
 #include "base/cron.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_standby.h"
 #include "manager/volumes/reconcile.h"
@@ -119,8 +118,7 @@ static void follow_schedule(struct group_view *v)
 		if (g->backup->due_ms > g->backup->next_ms)
 			g->backup->due_ms = g->backup->next_ms;
 	}
-	if (store_has_feature(v->store, FEATURE_PROJECT_BACKUPS))
-		plan_first_backup(v);
+	plan_first_backup(v);
 	bool is_paused = cluster != NULL && cluster->pause != NULL;
 
 	if (is_paused || g->backup->is_running || g->state != PB__GROUP_STATE__GROUP_STEADY ||

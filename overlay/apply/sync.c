@@ -335,8 +335,6 @@ static int apply_sandbox(struct sync_context *ctx, const struct sync_batch *batc
 	if (rc == 0 && !netns.is_new)
 		rc = netns_read_state(&netns, err);
 	if (rc == 0)
-		rc = retire_own_balancer(ctx, batch, sandbox, netns.fd, err);
-	if (rc == 0)
 		rc = apply_interfaces(ctx, batch, &sandbox->desired, &netns, err);
 	if (rc == 0)
 		rc = apply_resolver(ctx, netns.fd, sandbox, err);

@@ -49,14 +49,12 @@ struct sync_network {
 /** A sandbox to create or repair. */
 struct sync_sandbox {
 	struct desired_sandbox_state desired;
-	char *path;                  /* the sandbox's mount point; owned */
-	bool is_new;                 /* the sandbox is new, so check that its host ports are free */
-	bool should_retire_balancer; /* see retire_own_balancer */
-	bool balancer_retired;       /* result */
-	bool needs_resolver;         /* open a socket for its DNS resolver */
-	int resolver_fd;             /* result: the resolver's UDP socket, or -1 */
-	int resolver_tcp_fd;         /* result: valid whenever resolver_fd is */
-	uint32_t nft_generation;     /* the kernel's count after our last update, or 0; updated */
+	char *path;              /* the sandbox's mount point; owned */
+	bool is_new;             /* the sandbox is new, so check that its host ports are free */
+	bool needs_resolver;     /* open a socket for its DNS resolver */
+	int resolver_fd;         /* result: the resolver's UDP socket, or -1 */
+	int resolver_tcp_fd;     /* result: valid whenever resolver_fd is */
+	uint32_t nft_generation; /* the kernel's count after our last update, or 0; updated */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };

@@ -57,10 +57,6 @@ int apply_network(struct sync_context *ctx, const struct sync_batch *batch,
 int apply_router_uplink(struct sync_context *ctx, const struct sync_batch *batch,
 			const struct desired_sandbox_state *sandbox,
 			struct sw_error *err) SW_MUST_CHECK;
-/** Hands new connections over to the routers, if the sandbox has rules from release 0.1. */
-int retire_own_balancer(struct sync_context *ctx, const struct sync_batch *batch,
-			struct sync_sandbox *sandbox, int ns_fd,
-			struct sw_error *err) SW_MUST_CHECK;
 
 /* sync.c */
 /**

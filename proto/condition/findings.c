@@ -161,12 +161,7 @@ char *job_kill_command(const Pb__Service *s)
 /* To take back one service of a release would leave the others on the new code. */
 static bool is_update_of_stack(const struct condition *c)
 {
-	const Pb__UpdateStatus *u = c->service->update;
-	/* Before format 0.4, only the command that began the update knows. */
-	bool is_own = c->deploy != NULL && c->deploy->is_of_stack &&
-		      u->started_ms >= c->deploy->command_start_ms;
-
-	return stack_of(c->service) != NULL && (u->is_of_stack || is_own);
+	return stack_of(c->service) != NULL && c->service->update->is_of_stack;
 }
 
 static bool is_rollback_refused(const struct condition *c, const struct finding_hints *hints)

@@ -234,14 +234,6 @@ static int check_mount(const Pb__Mount *m, struct sw_error *err)
 	return 0;
 }
 
-bool container_has_writable_submounts(const Pb__ContainerSpec *c)
-{
-	for (size_t i = 0; i < c->n_mounts; i++)
-		if (sw_streq(c->mounts[i]->recursive, "writable"))
-			return true;
-	return false;
-}
-
 int task_check_options(const Pb__TaskSpec *task, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = task->container;

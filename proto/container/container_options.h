@@ -49,5 +49,3 @@ bool annotation_is_reserved(const char *key);
 
 /** Checks all of these options in a task's spec, and its seccomp profile. */
 int task_check_options(const Pb__TaskSpec *task, struct sw_error *err) SW_MUST_CHECK;
-/** Whether a mount has `recursive: writable`, which nodes before release 0.5 refuse. */
-bool container_has_writable_submounts(const Pb__ContainerSpec *c);

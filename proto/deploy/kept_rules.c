@@ -9,7 +9,6 @@
 #include "proto/data/anonymous_volumes.h"
 #include "proto/deploy/rules.h"
 #include "proto/expand.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/stack_index.h"
 
@@ -130,9 +129,6 @@ static const Pb__ServiceSpec **match_deployed(const Pb__StackSpec *spec,
 
 static bool needs_protection(const Pb__StackSpec *spec, const struct deploy_state *state)
 {
-	/* In an older format no client sends its intent, so `--rules stack` could never switch. */
-	if (!format_has(state->format, FEATURE_DEPLOY_INTENTS))
-		return false;
 	return !rules_of_stack(spec)->are_kept && deploy_state_follows_compose(state, spec);
 }
 

@@ -9,7 +9,6 @@
 #include "proto/deploy/port_scope.h"
 #include "proto/deploy/restart_default.h"
 #include "proto/deploy/rules.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/stack_index.h"
@@ -402,12 +401,7 @@ int merge_without_intent(Pb__StackApplyRequest *request, const struct deploy_sta
 
 /* ---- the whole ---- */
 
-static bool reruns_by_replacement(const Pb__StackApplyRequest *request, uint32_t format)
-{
-	return request->rerun_finished && !format_has(format, FEATURE_RERUNS);
-}
-
-struct merge_needs merge_needs(const Pb__StackApplyRequest *request, uint32_t format)
+struct merge_needs merge_needs(const Pb__StackApplyRequest *request)
 {
 	const struct deploy_rules *rules = rules_of(request->intent->follows_compose);
 	bool may_keep = rules->keeps_unselected && request->n_unselected > 0;
@@ -416,8 +410,7 @@ struct merge_needs merge_needs(const Pb__StackApplyRequest *request, uint32_t fo
 	bool keeps_specs = request->intent->recreate == PB__RECREATE__RECREATE_NONE;
 
 	return (struct merge_needs){
-		.tasks = request->intent->n_without_restart > 0 ||
-			 reruns_by_replacement(request, format),
+		.tasks = request->intent->n_without_restart > 0,
 		.networks = may_keep || may_join,
 		.port_scope = keeps_specs || port_scope_may_apply(request->spec),
 	};
@@ -436,8 +429,6 @@ int merge_with_deployed(Pb__StackApplyRequest *request, const struct deploy_stat
 	if (rules->joins_outside_networks)
 		join_outside_networks(&m);
 	restart_default_follow_compose(state, m.intent, m.spec);
-	if (reruns_by_replacement(request, state->format))
-		restart_finished_by_replacement(state, m.spec);
 	for (size_t i = 0; i < m.spec->n_services; i++)
 		merge_selected(&m, m.spec->services[i]);
 	/* This covers a spec that RECREATE_NONE has kept, but no service that is left alone. */

@@ -1,7 +1,7 @@
 /**
  * Turns what the files say, and what the command wants, into the specs that the stack is to have. The
- * result depends on what is deployed, so the leader runs this inside the deploy's transaction. A client
- * runs it only for a cluster without FEATURE_DEPLOY_INTENTS. This does no I/O.
+  * result depends on what is deployed, so the leader runs this inside the deploy's transaction. Only
+  * `adopt` runs it in the client. This does no I/O.
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 struct merge_needs {
 	bool tasks, networks, port_scope;
 };
-struct merge_needs merge_needs(const Pb__StackApplyRequest *request, uint32_t format);
+struct merge_needs merge_needs(const Pb__StackApplyRequest *request);
 
 /**
  * Edits request->spec, which must own its parts, according to request->intent:

@@ -60,16 +60,3 @@ void restart_default_follow_compose(const struct deploy_state *state,
 			s->task->restart->condition = PB__RESTART_CONDITION__RESTART_NONE;
 	}
 }
-
-void restart_finished_by_replacement(const struct deploy_state *state, Pb__StackSpec *spec)
-{
-	sw_auto(unfinished) struct unfinished u = find_unfinished(state);
-
-	for (size_t i = 0; i < spec->n_services; i++) {
-		Pb__ServiceSpec *s = spec->services[i];
-		bool runs_by_itself = s->schedule != NULL || spec_pre_start_owner(s) != NULL;
-
-		if (!runs_by_itself && !sw_strmap_has(&u.specs, s->name))
-			s->task->force_update = 1;
-	}
-}

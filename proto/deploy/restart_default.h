@@ -1,4 +1,4 @@
-/** Decides when a container that has exited runs again. These are steps of merge.h. */
+/** Decides when a container that has exited runs again. This is a step of merge.h. */
 #pragma once
 
 #include "proto/deploy.pb-c.h"
@@ -11,8 +11,3 @@
  */
 void restart_default_follow_compose(const struct deploy_state *state,
 				    const Pb__DeployIntent *intent, Pb__StackSpec *spec);
-/**
- * A cluster without FEATURE_RERUNS can't be asked to run finished services again. This marks them for
- * replacement instead, which also adds a generation to the stack's history.
- */
-void restart_finished_by_replacement(const struct deploy_state *state, Pb__StackSpec *spec);

@@ -8,7 +8,6 @@ static const struct deploy_rules compose_rules = {
 	.refuses_missing_grants = true,
 	.keeps_unselected = true,
 	.joins_outside_networks = true,
-	.routes_through_first_interface = true,
 	.is_deployed_by_up = true,
 	.are_kept = true,
 	.updates_networks = true,
@@ -26,7 +25,7 @@ static const struct deploy_rules compose_rules = {
 };
 
 static const struct deploy_rules stack_rules = {
-	.drops_optional_settings = true,
+	.drops_ungranted_settings = true,
 };
 
 const struct deploy_rules *rules_of(bool follows_compose)

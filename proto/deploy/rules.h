@@ -13,9 +13,8 @@ struct deploy_rules {
 	bool needs_a_service;        /* a deploy that selects none is a mistake */
 	bool refuses_missing_grants; /* a stack may be deployed before its nodes are prepared */
 	bool keeps_unselected; /* services of other profiles, or that the command has not named */
-	bool joins_outside_networks;  /* one with a `name` of its own may belong to somebody else */
-	bool drops_optional_settings; /* as release 0.1 did (optional_settings.h) */
-	bool routes_through_first_interface;
+	bool joins_outside_networks; /* one with a `name` of its own may belong to somebody else */
+	bool drops_ungranted_settings; /* see ungranted_settings.h */
 
 	/* Only the managers ask for these. */
 	bool is_deployed_by_up; /* so advice names that command, and not `stack deploy` */

@@ -10,7 +10,6 @@
 
 /** Borrows all objects. The members that merge_needs does not ask for may be empty. */
 struct deploy_state {
-	uint32_t format;
 	uint64_t stack_id;                  /* 0 if there is no such stack */
 	const Pb__Service *const *services; /* the stack's */
 	size_t n_services;

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-/** Before format 0.4, a second tag with this suffix stands for ImageOwner.has_extra_args. */
+/** Before format 0.4, images got a second tag with this suffix, which stands for ImageOwner.has_extra_args. */
 #define IMAGE_EXTRA_ARGS_SUFFIX "-with-args"
 
 /** The label of a limited operator's build. No Dockerfile can set it, and no image inherits it. */

@@ -60,11 +60,6 @@ char **registry_login_names_of_container(const Pb__ContainerSpec *c)
 	return all;
 }
 
-bool registry_login_needs_host_name(const struct sw_error *err)
-{
-	return err->code == SW_EINVAL && strstr(err->msg, REGISTRY_HOSTS_ONLY) != NULL;
-}
-
 void registry_logins_append(char **list, const char *login)
 {
 	sw_autofree char *old = *list;

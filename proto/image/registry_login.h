@@ -11,8 +11,6 @@
 #define REGISTRY_IDENTITY_TOKEN_USER "<token>"
 /** Docker Hub's name in config.json and for credential helpers. */
 #define REGISTRY_DOCKER_HUB_SERVER "https://index.docker.io/v1/"
-/** The words with which release 0.1, and a cluster at its format, refuse a repository's login. */
-#define REGISTRY_HOSTS_ONLY "expected HOST or HOST:PORT"
 
 char *credentials_encode(const char *user, const char *password);
 /** Returns the login's identity token, or NULL if it has a password. */
@@ -24,8 +22,6 @@ char *registry_login_repository(const char *image);
 char **registry_login_names(const char *image);
 /** The same for all the images that a container needs. */
 char **registry_login_names_of_container(const Pb__ContainerSpec *c);
-/** Whether RegistrySet failed because the cluster stores logins only by host. */
-bool registry_login_needs_host_name(const struct sw_error *err);
 
 /** Appends to *list, a string of logins to be tried in order. NULL is the empty list. */
 void registry_logins_append(char **list, const char *login);

@@ -1,6 +1,6 @@
 /**
- * Says what a node can't do. Its agent reports that in one list, its troubles. Releases before 0.4
- * have a field for each fault instead, and only this module reads or writes those.
+ * Says what a node can't do. Its agent reports that in one list, its troubles. Only a host
+ * that is shutting down says so in NodeDescription.problem, which this module reads too.
  *
  * A description may be NULL. A result is the reason for the fault, or NULL if there is none.
  */
@@ -44,6 +44,3 @@ static inline bool node_can_store(const Pb__Node *n)
 	return n != NULL && n->state == PB__NODE_STATE__NODE_READY &&
 	       node_disk_fault(n->description) == NULL;
 }
-
-/** Repeats the faults among the troubles in the fields that earlier releases read. */
-void node_faults_fill_old_fields(Pb__NodeDescription *d);

@@ -118,9 +118,9 @@ static void try_other_objects(json_t *body, const char *name)
 
 	(void)!docker_parse_object_spec(body, network, &err);
 	(void)!docker_parse_object_spec(body, secret, &err);
-	(void)!docker_parse_container(
-		body, &(struct docker_create_context){name, NULL, 1, warnings, true}, &service_spec,
-		&err);
+	(void)!docker_parse_container(body,
+				      &(struct docker_create_context){name, NULL, 1, warnings},
+				      &service_spec, &err);
 	if (service_spec != NULL && json_is_object(json_at_path(body, "HostConfig")))
 		(void)!docker_parse_container_update(json_at_path(body, "HostConfig"),
 						     service_spec->task, update, warnings, &err);

@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "tests/sim/cluster.h"
@@ -67,7 +66,7 @@ static void ignore_result(void *arg, int rc)
 	(void)arg, (void)rc;
 }
 
-/* Creates each service as soon as the cluster's format can store it. */
+/* Creates the services that are missing. */
 void create_card_services(struct manager *leader)
 {
 	const Pb__Cluster *cluster = store_cluster(leader->store);
@@ -75,11 +74,7 @@ void create_card_services(struct manager *leader)
 	struct control c = control_context_of(leader);
 
 	for (size_t i = 0; cluster != NULL && i < SW_COUNT(requests); i++) {
-		bool needs_new_format = requests[i].all || requests[i].name != NULL;
-
-		if ((!needs_new_format ||
-		     format_version_of_cluster(cluster) >= FORMAT_VERSION(0, 2)) &&
-		    store_find_by_name(leader->store, PB__KIND__KIND_SERVICE,
+		if (store_find_by_name(leader->store, PB__KIND__KIND_SERVICE,
 				       requests[i].service) == NULL)
 			ctl_create_service(&c, tx, new_card_service(i), 0);
 	}

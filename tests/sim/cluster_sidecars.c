@@ -9,7 +9,6 @@
  */
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "tests/sim/cluster.h"
@@ -78,8 +77,6 @@ void sidecars_tick(struct world *w, struct manager *leader)
 	struct store_tx *tx;
 	int change;
 
-	if (format_version_of_cluster(store_cluster(leader->store)) < FORMAT_VERSION(0, 2))
-		return;
 	tx = store_tx_new(leader->store, sw_wall_ms());
 	for (size_t i = 0; i < SW_COUNT(members); i++) {
 		if (exist && i != chosen)

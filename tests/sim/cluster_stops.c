@@ -58,7 +58,7 @@ void stops_tick(struct world *w, struct manager *leader)
 	request.grace_ms = -1;
 	if (find_service(leader->store) == NULL || sim_chance(&w->sim, 25))
 		put_new_version(w, &control, tx);
-	else /* An older format refuses this. */
+	else
 		(void)!ctl_tx_for_service_action(&control, tx, &request.base, &reply->base, NULL);
 	if (!store_tx_is_empty(tx))
 		client_propose(leader, tx, client_on_write_done, &ignored_outcome);

@@ -7,7 +7,6 @@
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "proto/data/anonymous_volumes.h"
-#include "proto/format_version.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -133,8 +132,6 @@ void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 				    const Pb__Task *after)
 {
 	const struct data_kind *kind = kind_of(m->store, after);
-	const Pb__Node *node = store_node(m->store, after->node_id);
-	static struct ordered_map old_agents; /* nodes that had such a task under release 0.1 */
 	uint64_t data_node_id;
 
 	if (after->state == PB__TASK_STATE__TASK_STARTING &&
@@ -142,13 +139,6 @@ void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 		ordered_map_set(&started_tasks, ordered_map_id_key(after->id),
 				(void *)(intptr_t)after->state_ms);
 	if (kind == NULL)
-		return;
-	if (node != NULL && node->description != NULL &&
-	    node->description->format_version < FORMAT_VERSION(0, 2))
-		ordered_map_set(&old_agents, ordered_map_id_key(node->id), &old_agents);
-	/* Release 0.1 does not say that a path is on a file server, so it is taken to be local. */
-	if (sw_streq(kind->sources[0], FILE_SERVER_PATH) &&
-	    ordered_map_has(&old_agents, ordered_map_id_key(after->home_node_id)))
 		return;
 	if (kind->expected != HOLD_HARD && after->home_node_id != 0)
 		world_fail(m->world, "a task waits for a node that it may leave",

@@ -299,7 +299,7 @@ static void deploy(struct store_tx *tx, uint64_t id, int first_host, int end_hos
 static void set_authority(struct store_tx *tx)
 {
 	sw_autofree char *text = sw_asprintf(
-		"format_version: 2 http { authority: \"https://ca/%d\" email: \"%d@a\" }",
+		"format_version: 7 http { authority: \"https://ca/%d\" email: \"%d@a\" }",
 		below(4) == 0, (int)below(2));
 
 	put(tx, PB__KIND__KIND_CLUSTER, 1, text);

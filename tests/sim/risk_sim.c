@@ -732,8 +732,6 @@ static struct world *new_cluster(void)
 		store_tx_create(tx, PB__KIND__KIND_NODE,
 				msg_text_read(&pb__node__descriptor, text));
 	}
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		newest_supported_format;
 	commit(w, tx);
 	store_tx_free(tx);
 	leader_begin_term(w->control.env.leader, w->now_ms);

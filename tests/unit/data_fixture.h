@@ -38,15 +38,6 @@ static struct sw_buf said = SW_BUF_INIT(1 << 16);
 			fail_msg("\"%s\" is in \"%s\"", part, whole); \
 	} while (0)
 
-static inline void set_format(uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = format;
-	commit(w, tx);
-	store_tx_free(tx);
-}
-
 static inline int set_up(void **state)
 {
 	struct store_tx *tx;

@@ -32,6 +32,7 @@
 #include "agent/volume/duties.h"
 #include "base/fs.h"
 #include "proto/msg.h"
+#include "proto/node/node_fault.h"
 #include "proto/pki/pki.h"
 #include "tests/lib/script.h"
 
@@ -614,7 +615,8 @@ static void do_report_disk(char *args)
 	self_checks.on_change(self_checks.arg);
 	sw_automsg Pb__NodeDescription *d = session.describe_node(session.arg);
 
-	script_print("for older managers: \"%s\", \"%s\"", d->problem, d->network_error);
+	script_print("faults: \"%s\", \"%s\"", node_task_fault(d) ?: "",
+		     node_network_fault(d) ?: "");
 }
 
 /* Prints the name of the function in `call`, then calls that function. */

@@ -6,7 +6,6 @@
 #include "manager/overview/alerts.h"
 #include "manager/overview/overview.h"
 #include "manager/store/events.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 
@@ -339,15 +338,6 @@ static void a_key_that_may_not_delete_is_listed_without_an_alert(void **state)
 
 	assert_int_equal(reply->total_remarks, 1);
 	assert_string_equal(pass(60), "");
-}
-
-static void an_older_format_stores_no_alerts(void **state)
-{
-	(void)state;
-	put(PB__KIND__KIND_CLUSTER, 1, sw_asprintf("format_version: %u", FORMAT_VERSION(0, 2)));
-	put_node(2, "DOWN", "");
-	assert_string_equal(pass(60), "");
-	assert_int_equal(store_count(f.store, PB__KIND__KIND_ALERT), 0);
 }
 
 static void troubles_are_set_changed_and_ended(void **state)

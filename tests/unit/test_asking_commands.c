@@ -13,7 +13,7 @@
 #include <sys/syscall.h>
 #include <time.h>
 
-#define CLUSTER(settings) "answer ClusterGet cluster { format_version: 6 " settings " }\n"
+#define CLUSTER(settings) "answer ClusterGet cluster { format_version: 7 " settings " }\n"
 #define RISK(key, text)   "risks { kind: RISK_HIDDEN_DATA key: " key " text: \"" text "\" } "
 #define HELD(risks)       "once StackApply risk_report { is_held: true " risks "}\n"
 #define PLANNED(risks)    "once StackApply risk_report { " risks "}\n"

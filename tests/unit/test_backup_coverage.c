@@ -10,7 +10,6 @@
 #include "manager/volumes/status.h"
 #include "proto/container.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_features.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/yes_fixture.h"
 
@@ -51,8 +50,6 @@ static int set_up(void **state)
 			&pb__node__descriptor,
 			"id: 1 state: NODE_READY role: MANAGER raft_id: 1 spec { role: MANAGER } "
 			"description { hostname: \"n1\" }"));
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		FORMAT_VERSION(0, 2);
 	commit(w, tx);
 	store_tx_free(tx);
 	leader_begin_term(w->control.env.leader, w->now_ms);
@@ -286,21 +283,9 @@ static void damage_outlasts_runs_that_do_not_check_everything(void **state)
 	assert_string_equal(alerts(), "");
 }
 
-static void upgrade_format(uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = format;
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->format_version =
-		format;
-	commit(w, tx);
-	store_tx_free(tx);
-}
-
 static void a_refusal_to_delete_is_listed_until_deleting_works(void **state)
 {
 	(void)state;
-	upgrade_format(FEATURE_OBSERVED_BACKUPS);
 	deploy(SERVICE("shop_db", VOLUME("a")) BACKUP("a", "@daily"));
 	start_tasks(/* has_anonymous_volumes */ false);
 	back_up("deleting: DELETING_REFUSED");
@@ -322,7 +307,6 @@ static void a_runs_result_outlasts_the_next_few_runs(void **state)
 	Pb__BackupResult result;
 
 	(void)state;
-	upgrade_format(FEATURE_OBSERVED_BACKUPS);
 	deploy(SERVICE("shop_db", VOLUME("a")) BACKUP("a", "@daily"));
 	start_tasks(/* has_anonymous_volumes */ false);
 	back_up("error: \"too slow\"");
@@ -470,28 +454,7 @@ static void remove_target(const char *name)
 	assert_int_equal(handle_request(w, ctl_tx_for_backup_target_remove, &ref, &reply), 0);
 }
 
-static void a_new_origin_lasts_even_if_it_began_in_an_old_format(void **state)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	(void)state;
-	expect_origin("0000000000001");
-	origin_store(tx, "0000000000001-abcde");
-	commit(w, tx);
-	store_tx_free(tx);
-	set_target("spec { name: \"near\" repository: \"/b\" password: \"p\" }");
-	remove_target("far");
-	expect_origin("0000000000001-abcde");
-	tx = store_tx_new(w->store, w->now_ms);
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		FORMAT_VERSION(0, 3);
-	commit(w, tx);
-	store_tx_free(tx);
-	remove_target("near");
-	expect_origin("0000000000001-abcde");
-}
-
-/* ---- format 0.4 ---- */
+/* ---- anonymous volumes and copies ---- */
 
 #define KEEPER(mounts)                                                                            \
 	"services { name: shop_db replicas: 1 labels { key: swarm.anonymous-volumes value: wait " \
@@ -504,7 +467,6 @@ static void an_older_group_takes_an_anonymous_volume_only_on_request(void **stat
 	(void)state;
 	deploy(KEEPER(VOLUME("a")) BACKUP("a", "@daily"));
 	start_tasks(true);
-	upgrade_format(FORMAT_VERSION(0, 4));
 	start_tasks(true);
 	assert_int_equal(only_group()->n_members, 1);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_COPY), 2);
@@ -534,9 +496,6 @@ static void a_copy_needs_all_writers_and_ends_with_a_rollback(void **state)
 	(void)state;
 	deploy(before);
 	start_tasks(false);
-	assert_int_equal(deploy_by(apply_and_carry, "shop", after), SW_EPRECOND);
-	assert_contains(w->err.msg, "needs format version 0.4");
-	upgrade_format(FORMAT_VERSION(0, 4));
 	assert_int_equal(deploy_by(apply_and_carry, "shop", half), SW_EPRECOND);
 	assert_contains(w->err.msg, "shop_b would go on using it");
 	assert_int_equal(deploy_by(apply_and_carry, "shop", after), 0);

@@ -50,7 +50,6 @@ static void the_advice_outlasts_what_makes_no_generation(void **state)
 	up(DB("vb"));
 	assert_int_equal(scale("shop_db", 0), 0);
 	assert_int_equal(scale("shop_db", 1), 0);
-	set_format(FORMAT_VERSION(0, 5));
 	assert_has(carry(DB("vb")), "vb gets a copy of va");
 }
 

@@ -123,12 +123,8 @@ static void a_route_keeps_a_usable_secret(void **state)
 	sw_automsg Pb__StackApplyReply *applied = new_stack_apply_reply();
 	sw_automsg Pb__StackRemoveReply *removed = msg_new(&pb__stack_remove_reply__descriptor);
 	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, 0);
 
 	(void)state;
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = 2;
-	commit(w, tx);
-	store_tx_free(tx);
 	assert_int_equal(create_routed_service(w, "a.lan/x:80"), SW_ENOTFOUND);
 	assert_string_equal(w->err.msg,
 			    "service web: x-http a.lan/x: secret shop_key: it does not exist");

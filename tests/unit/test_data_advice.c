@@ -18,13 +18,6 @@
 #define COPY       "To replace what is in use with a copy of the other: swarmctl volume carry "
 #define DAY_MS     (24 * 3600 * INT64_C(1000))
 
-static int set_up_with_past(void **state)
-{
-	set_up(state);
-	set_format(newest_supported_format);
-	return 0;
-}
-
 /* Returns a line for each pair of sets, each choice and each leftover. */
 static const char *stack_data(void)
 {
@@ -296,7 +289,7 @@ static void the_history_is_bounded_and_outlives_its_stack_for_a_while(void **sta
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_DATA_CHANGE), 0);
 }
 
-#define CURRENT(name) cmocka_unit_test_setup_teardown(name, set_up_with_past, tear_down)
+#define CURRENT(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {

@@ -7,7 +7,6 @@
  */
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "proto/format_version.h"
 #include "proto/task_state.h"
 #include "proto/volume_name.h"
 #include "tests/lib/msg_text.h"
@@ -238,16 +237,6 @@ static void each_kind_of_data_holds_its_task_as_firmly_as_documented(void **stat
 	}
 }
 
-static void upgrade_format(void)
-{
-	struct store_tx *tx = store_tx_new(f.w->store, f.w->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		FORMAT_VERSION(0, 2);
-	commit(f.w, tx);
-	store_tx_free(tx);
-}
-
 #define SEEDED                                     \
 	MOUNT("/var/lib/swarm/projects/s/files/d", \
 	      "create_host_path: true project { shared: true }")
@@ -257,7 +246,6 @@ static void a_seeded_directory_holds_its_task_once_it_is_written_to(void **state
 	sw_automsg Pb__Task *first = NULL;
 
 	(void)state;
-	upgrade_format();
 	deploy(TASK(SEEDED, ""));
 	deploy(TASK(SEEDED, ""));
 	assert_int_equal(node_of("db"), 1);
@@ -282,7 +270,6 @@ static void a_client_that_knows_no_project_mounts_leaves_them_in_place(void **st
 	uint64_t task_id;
 
 	(void)state;
-	upgrade_format();
 	deploy(TASK(SEEDED, ""));
 	task_id = task_of("db", 1)->id;
 	f.is_unchanged = true;
@@ -471,7 +458,6 @@ static void renewing_replaces_only_the_tasks_with_anonymous_volumes_and_only_onc
 	uint64_t db_id, web_id;
 
 	(void)state;
-	upgrade_format();
 	deploy(db, web);
 	db_id = task_of("db", 1)->id;
 	web_id = task_of("web", 1)->id;

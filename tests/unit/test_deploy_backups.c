@@ -11,7 +11,6 @@
 #include "manager/volumes/saved_points.h"
 #include "proto/backup/backup_retention.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_features.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/yes_fixture.h"
 
@@ -40,17 +39,6 @@ static Pb__StackApplyReply *reply;
 static Pb__StackBackupReply *backup; /* its runs go with each deploy */
 static unsigned n_snapshots;
 
-static void set_format(uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = format;
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->format_version =
-		format;
-	commit(w, tx);
-	store_tx_free(tx);
-}
-
 static void add_target(const char *name)
 {
 	sw_autofree char *text = sw_asprintf(
@@ -76,7 +64,6 @@ static int set_up(void **state)
 			"description { hostname: \"n1\" }"));
 	commit(w, tx);
 	store_tx_free(tx);
-	set_format(FEATURE_UNDO);
 	leader_begin_term(w->control.env.leader, w->now_ms);
 	add_target("far");
 	add_target("near");
@@ -439,13 +426,11 @@ static void going_back_keeps_the_key_and_names_the_entry(void **state)
 	assert_true(has_key());
 }
 
-static void the_key_needs_its_place_and_its_format(void **state)
+static void the_key_needs_its_place(void **state)
 {
 	(void)state;
 	assert_refused(SHOP(1) OWN_BACKUP("before_deploy: true"), NEW_CLIENT, SW_EINVAL,
 		       "only x-swarm-backup can have \"before\"");
-	set_format(FEATURE_PROJECT_BACKUPS);
-	assert_refused(SHOP(1) KEY, NEW_CLIENT, SW_EPRECOND, "x-swarm-backup.before");
 }
 
 static void a_change_to_one_service_only_warns(void **state)
@@ -557,7 +542,7 @@ int main(void)
 		TEST(data_with_its_own_target_must_be_saved_too),
 		TEST(an_old_client_is_refused_and_drops_nothing),
 		TEST(going_back_keeps_the_key_and_names_the_entry),
-		TEST(the_key_needs_its_place_and_its_format),
+		TEST(the_key_needs_its_place),
 		TEST(a_change_to_one_service_only_warns),
 		TEST(so_does_a_change_to_a_secret),
 		TEST(the_last_ten_entries_keep_their_backups),

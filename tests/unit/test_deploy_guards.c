@@ -35,12 +35,6 @@ static int set_up(void **state)
 {
 	(void)state;
 	w = world_with_neighbor();
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		FORMAT_VERSION(0, 5);
-	commit(w, tx);
-	store_tx_free(tx);
 	return 0;
 }
 

@@ -5,10 +5,8 @@
 #include "base/str.h"
 #include "proto/compose_rules.h"
 #include "proto/container/compose_container.h"
-#include "proto/deploy/fit.h"
 #include "proto/deploy/merge.h"
 #include "proto/deploy/port_scope.h"
-#include "proto/format_features.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 
@@ -48,7 +46,6 @@ static const struct row {
 	const char *network;     /* a deployed one */
 	bool has_ended;          /* the deployed services' tasks */
 	bool is_removing, is_renewed, has_scope;
-	uint32_t format; /* 0 = 0.5 */
 } rows[] = {
 	{"a new service", "intent { recreate: RECREATE_ALL }", WEB, {0}, "s_web:new x2 f0"},
 	{"an update", "intent { }", WEB, {RUNNING("s_web", "")}, "s_web:new x2 f4"},
@@ -123,19 +120,6 @@ static const struct row {
 	 {RUNNING("s_web", "")},
 	 "s_web:new x2 f4",
 	 .has_ended = true},
-	{"a rerun in format 0.3",
-	 "rerun_finished: true intent { }",
-	 WEB DB,
-	 {RUNNING("s_web", "")},
-	 "s_web:new x2 f5, s_db:new x2 f0",
-	 .has_ended = true,
-	 .format = FORMAT_VERSION(0, 3)},
-	{"nothing to rerun in format 0.3",
-	 "rerun_finished: true intent { }",
-	 WEB,
-	 {RUNNING("s_web", "")},
-	 "s_web:new x2 f4",
-	 .format = FORMAT_VERSION(0, 3)},
 
 	{"a hash is added",
 	 "intent { config_hashes { key: s_web value: h } adds_config_hashes: true }",
@@ -290,41 +274,6 @@ static const struct row {
 	 {0},
 	 "s_web:new x2 f0 at=127.0.0.1" SCOPE_NOTICE,
 	 .has_scope = true},
-
-	{"routes in format 0.1",
-	 "intent { }",
-	 FILE_HAS("s_web", "http { host: h }"),
-	 {0},
-	 "! service s_web: routes need format version 0.2: see \"swarmctl cluster inspect\"",
-	 "s_web:new x2 f0 | service s_web: x-http has no effect until the cluster uses format "
-	 "version 0.2",
-	 .format = FORMAT_VERSION(0, 1)},
-	{"a sticky route in format 0.3",
-	 "intent { }",
-	 FILE_HAS("s_web", "http { host: h sticky { } }"),
-	 {0},
-	 "! a sticky route needs format version 0.4: see \"swarmctl cluster inspect\"",
-	 .format = FORMAT_VERSION(0, 3)},
-	{"secrets as variables in format 0.4",
-	 "intent { }",
-	 FILE_HAS("s_web", "task { container { secrets { name: s as_env: true } } }"),
-	 {0},
-	 "! service s_web: x-secret-env needs format version 0.5: see \"swarmctl cluster inspect\"",
-	 .format = FORMAT_VERSION(0, 4)},
-	{"a standby in format 0.2",
-	 "intent { }",
-	 "volume_policies { sync_size: 1 }",
-	 {0},
-	 "! a synchronous standby needs format version 0.3: see \"swarmctl cluster inspect\"",
-	 .format = FORMAT_VERSION(0, 2)},
-	{"a range in format 0.1",
-	 "intent { }",
-	 FILE_HAS("s_web", "ports { target: 80 published: 80 extra_ports: 1 host_ip: a }"),
-	 {0},
-	 "s_web:new x2 f0 at=a at=a | a container's default route is on eth0, as under Compose, "
-	 "only if it is created in format version 0.2: see \"swarmctl cluster inspect\"",
-	 "s_web:new x2 f0 at=a at=a",
-	 .format = FORMAT_VERSION(0, 1)},
 };
 
 static void describe_service(const Pb__ServiceSpec *s, struct sw_buf *out)
@@ -346,7 +295,7 @@ static void describe_service(const Pb__ServiceSpec *s, struct sw_buf *out)
 		sw_buf_addf(out, " needs=%s", s->depends_on[i]->service);
 }
 
-static char *describe(const Pb__StackSpec *spec, char **dropped, const Pb__StackApplyReply *reply)
+static char *describe(const Pb__StackSpec *spec, const Pb__StackApplyReply *reply)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 12);
 
@@ -356,8 +305,6 @@ static char *describe(const Pb__StackSpec *spec, char **dropped, const Pb__Stack
 		sw_buf_addf(&out, ", network %s", spec->networks[i]->name);
 	for (size_t i = 0; i < spec->n_external_networks; i++)
 		sw_buf_addf(&out, ", external %s", spec->external_networks[i]);
-	for (size_t i = 0; i < sw_strv_len(dropped); i++)
-		sw_buf_addf(&out, " | %s", dropped[i]);
 	for (size_t i = 0; i < reply->n_warnings; i++)
 		sw_buf_addf(&out, " | %s", reply->warnings[i]);
 	for (size_t i = 0; i < reply->n_notices; i++)
@@ -389,17 +336,14 @@ static Pb__Config *new_scope(void)
 	return config;
 }
 
-static char *fit_and_merge(Pb__StackApplyRequest *r, struct deploy_state state)
+static char *merge(Pb__StackApplyRequest *r, struct deploy_state state)
 {
 	sw_automsg Pb__StackApplyReply *reply = msg_new(&pb__stack_apply_reply__descriptor);
-	sw_autostrv char **dropped = NULL;
 	struct sw_error err;
 
-	if (fit_stack(r->spec, (struct fit_target){.format = state.format}, &dropped, &err) != 0)
-		return sw_asprintf("! %s", err.msg);
 	if (r->intent != NULL) {
-		/* A client reads only what merge_needs asks for, so that must be enough. */
-		const struct merge_needs needs = merge_needs(r, state.format);
+		/* The leader reads only what merge_needs asks for, so that must be enough. */
+		const struct merge_needs needs = merge_needs(r);
 
 		state.n_tasks = needs.tasks ? state.n_tasks : 0;
 		state.n_networks = needs.networks ? state.n_networks : 0;
@@ -408,8 +352,7 @@ static char *fit_and_merge(Pb__StackApplyRequest *r, struct deploy_state state)
 	if ((r->intent != NULL ? merge_with_deployed : merge_without_intent)(r, &state, reply,
 									     &err) != 0)
 		return sw_asprintf("! %s", err.msg);
-	fit_ports(r->spec, state.format);
-	return describe(r->spec, dropped, reply);
+	return describe(r->spec, reply);
 }
 
 static char *run_row(const struct row *row, bool follows_compose)
@@ -436,18 +379,16 @@ static char *run_row(const struct row *row, bool follows_compose)
 		service_list[n] = &services[n];
 		task_list[n] = &tasks[n];
 	}
-	char *result = fit_and_merge(
-		r, (struct deploy_state){.format = row->format ?: FORMAT_VERSION(0, 5),
-					 .stack_id = STACK_ID,
-					 .services = service_list,
-					 .n_services = n,
-					 .tasks = task_list,
-					 .n_tasks = n,
-					 .networks = (const Pb__Network *[]){network},
-					 .n_networks = row->network != NULL,
-					 .port_scope = scope,
-					 .renewed = service_list,
-					 .n_renewed = row->is_renewed ? n : 0});
+	char *result = merge(r, (struct deploy_state){.stack_id = STACK_ID,
+						      .services = service_list,
+						      .n_services = n,
+						      .tasks = task_list,
+						      .n_tasks = n,
+						      .networks = (const Pb__Network *[]){network},
+						      .n_networks = row->network != NULL,
+						      .port_scope = scope,
+						      .renewed = service_list,
+						      .n_renewed = row->is_renewed ? n : 0});
 
 	while (n > 0)
 		msg_free(&services[--n].spec->base);

@@ -121,13 +121,12 @@ static size_t list_objects(Pb__Kind kind, uint64_t stack_id, const void *ret[OBJ
 	return n;
 }
 
-/* Does what swarmctl does for a cluster whose leader may not know intents. */
+/* Does what `adopt` does, which merges before it sends. */
 static int merge_in_client(Pb__StackApplyRequest *r)
 {
 	const void *services[OBJECTS_MAX], *tasks[OBJECTS_MAX], *networks[OBJECTS_MAX];
 	const uint64_t id = store_find_by_name(w->store, PB__KIND__KIND_STACK, "shop")->id;
 	const struct deploy_state state = {
-		.format = FORMAT_VERSION(0, 5),
 		.stack_id = id,
 		.services = (const Pb__Service *const *)services,
 		.n_services = list_objects(PB__KIND__KIND_SERVICE, id, services),
@@ -436,7 +435,6 @@ static uint64_t play_pair(bool leader_merges)
 
 	sw_rand_init(&dice, seed);
 	set_up(NULL);
-	set_format(FORMAT_VERSION(0, 5));
 	struct random_project project = random_project_make(&dice);
 	bool follows_compose = !one_in(3);
 

@@ -21,8 +21,10 @@ static struct world *new_cluster(unsigned n_full)
 		pb__node_spec__init(n->spec);
 		n->description = sw_new(Pb__NodeDescription);
 		pb__node_description__init(n->description);
-		n->description->disk_full = i < n_full;
-		msg_set_str(&n->description->problem, i < n_full ? "the disk is full" : "");
+		if (i < n_full)
+			msg_text_edit(
+				n->description,
+				"troubles { fault: FAULT_DISK_FULL detail: \"the disk is full\" }");
 		store_tx_create(tx, PB__KIND__KIND_NODE, n);
 	}
 	commit(w, tx);

@@ -864,10 +864,10 @@ static void an_agent_can_disconnect_while_its_report_is_in_flight(void **state)
 static void an_agent_that_is_too_old_for_the_cluster_is_refused(void **state)
 {
 	(void)state;
-	store_set_max_format_version(fixture.store, 2);
-	put_object(PB__KIND__KIND_CLUSTER, 1, "format_version: 2");
-	send_as_agent(agent1, "hello { description { format_version: 1 } }");
-	send_as_agent(agent2, "hello { description { format_version: 2 } }");
+	store_set_max_format_version(fixture.store, 7);
+	put_object(PB__KIND__KIND_CLUSTER, 1, "format_version: 7");
+	send_as_agent(agent1, "hello { description { format_version: 6 } }");
+	send_as_agent(agent2, "hello { description { format_version: 7 } }");
 	assert_true(agent1->end_code < 0);
 	assert_int_equal(agent2->end_code, STILL_OPEN);
 }

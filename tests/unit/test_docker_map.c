@@ -349,8 +349,7 @@ static void inspect_returns_every_field_of_a_container_as_it_was_written(void **
 
 	(void)state;
 	assert_int_equal(docker_parse_container(
-				 request,
-				 &(struct docker_create_context){"w", image, 1, warnings, true},
+				 request, &(struct docker_create_context){"w", image, 1, warnings},
 				 &spec, &err),
 			 0);
 	assert_int_equal(json_array_size(warnings), 0);
@@ -369,8 +368,7 @@ static Pb__Container *create_container(const json_t *request, json_t *warnings)
 	sw_automsg Pb__ServiceSpec *spec = NULL;
 
 	assert_int_equal(docker_parse_container(
-				 request,
-				 &(struct docker_create_context){"w", NULL, 1, warnings, true},
+				 request, &(struct docker_create_context){"w", NULL, 1, warnings},
 				 &spec, &err),
 			 0);
 	c->revision->task = take_ptr(&spec->task);

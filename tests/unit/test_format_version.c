@@ -84,8 +84,10 @@ static void agent_reports_are_exempt_from_the_format_check(void **state)
 	assert_non_null(format_find_unsupported(requirements, FORMAT_VERSION(0, 1), &r.base));
 }
 
+enum { LAST_KIND_OF_OLDEST_FORMAT = PB__KIND__KIND_NEWER_IMAGE };
+
 /*
- * Object kinds that were added after release 0.1 (those after KIND_VOLUME_COPY) need a row in
+ * Object kinds that are newer than the oldest supported format need a row in
  * `format_requirements`. The test also checks that this release supports every version in that
  * table.
  */
@@ -102,7 +104,7 @@ static void every_new_object_kind_has_a_format_version(void **state)
 	assert_true(newest_in_table <= newest_supported_format);
 	assert_int_equal(sscanf(SW_VERSION, "%u.%u", &major, &minor), 2);
 	assert_true(FORMAT_VERSION(major, minor) >= newest_supported_format);
-	for (int kind = PB__KIND__KIND_VOLUME_COPY + 1; kind < STORE_KIND_COUNT; kind++) {
+	for (int kind = LAST_KIND_OF_OLDEST_FORMAT + 1; kind < STORE_KIND_COUNT; kind++) {
 		const struct format_requirement *row = format_requirements;
 
 		while (row->min_version != 0 &&

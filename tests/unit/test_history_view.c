@@ -7,13 +7,6 @@
 #define UNDO              "swarmctl stack undo shop "
 #define PIECE(name, kept) " pieces { name: " name " node_id: 1 kept: \"" kept "\" } "
 
-static int set_up_with_past(void **state)
-{
-	set_up(state);
-	set_format(newest_supported_format);
-	return 0;
-}
-
 static void apply(struct store_tx *owned_tx)
 {
 	commit(w, owned_tx);
@@ -171,7 +164,7 @@ static void data_outside_projects_is_adopted_instead(void **state)
 			    "restored db | swarmctl volume adopt db n1 --from db.kept-2 | \n");
 }
 
-#define CURRENT(name) cmocka_unit_test_setup_teardown(name, set_up_with_past, tear_down)
+#define CURRENT(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {

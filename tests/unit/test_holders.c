@@ -74,8 +74,6 @@ static int set_up(void **state)
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
 	down_node = 0;
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		newest_supported_format;
 	for (unsigned id = 1; id <= N_NODES; id++) {
 		Pb__Node *n = msg_text_read(&pb__node__descriptor, "spec { }");
 

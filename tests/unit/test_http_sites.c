@@ -66,11 +66,9 @@ static void begin(const char *file)
 	world->control.env.proposer.wall_ms = wall_ms;
 	assigner = assigner_new(world->store);
 	tx = store_tx_new(world->store, world->now_ms);
-	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 2");
 	for (uint64_t id = 1; id <= N_NODES; id++) {
-		Pb__Node *n = msg_text_read(
-			&pb__node__descriptor,
-			"state: NODE_READY spec { } description { format_version: 2 }");
+		Pb__Node *n = msg_text_read(&pb__node__descriptor,
+					    "state: NODE_READY spec { } description { }");
 
 		n->id = id;
 		n->description->hostname = sw_asprintf("n%d", (int)id);

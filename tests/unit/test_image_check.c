@@ -7,7 +7,6 @@
 #include "manager/overview/same_images.h"
 #include "manager/overview/subject.h"
 #include "proto/container.h"
-#include "proto/format_features.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 
@@ -50,7 +49,6 @@ static int setup(void **state)
 {
 	(void)state;
 	w = world_new();
-	edit_cluster("format_version: 6");
 	put(PB__KIND__KIND_STACK, "shop", "name: shop files: \"compose.yml\"");
 	put(PB__KIND__KIND_IMAGE, "old",
 	    "image_id: \"sha256:a\" digest: \"sha256:b\" names: \"docker.io/library/db@sha256:1\"");
@@ -157,9 +155,7 @@ static void some_clusters_ask_no_registry(void **state)
 	int64_t later_ms = w->now_ms + 2 * DAY_MS;
 
 	(void)state;
-	edit_cluster("format_version: 5");
-	assert_false(image_check_is_due(w->store, later_ms));
-	edit_cluster("format_version: 6 pause { }");
+	edit_cluster("pause { }");
 	assert_false(image_check_is_due(w->store, later_ms));
 	edit_cluster("-pause");
 	assert_true(image_check_is_due(w->store, later_ms));

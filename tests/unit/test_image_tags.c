@@ -3,7 +3,6 @@
 #include "base/str.h"
 #include "manager/control/image/image_tags.h"
 #include "manager/control/operator/rights.h"
-#include "proto/format_features.h"
 #include "proto/peer.pb-c.h"
 #include "tests/unit/control_fixture.h"
 
@@ -14,16 +13,6 @@ enum { MANAGER = 11, WORKER }; /* node IDs */
 #define OLD        SHA("1") /* these two are digests */
 #define NEW        SHA("2")
 #define IMAGE_ID   SHA("a")
-
-static void set_format(struct world *w, uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-	Pb__Cluster *cluster = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
-
-	cluster->format_version = format;
-	commit(w, tx);
-	store_tx_free(tx);
-}
 
 static void add_node(struct store_tx *tx, uint64_t id)
 {
@@ -45,7 +34,6 @@ static int setup(void **state)
 	add_node(tx, WORKER);
 	commit(w, tx);
 	store_tx_free(tx);
-	set_format(w, FEATURE_IMAGE_TAGS);
 	*state = w;
 	return 0;
 }
@@ -150,7 +138,7 @@ static void an_answer_from_before_the_last_move_does_not_count(void **state)
 	assert_tag(w, NEW);
 }
 
-static void a_limited_operator_and_an_older_format_move_no_tag(void **state)
+static void a_limited_operator_moves_no_tag(void **state)
 {
 	struct world *w = *state;
 	sw_automsg Pb__ServiceSpec *spec = new_service("db", "db:1@" NEW);
@@ -162,11 +150,6 @@ static void a_limited_operator_and_an_older_format_move_no_tag(void **state)
 	w->control.writer = NULL;
 	assert_true(store_tx_is_empty(tx));
 	store_tx_free(tx);
-
-	set_format(w, FORMAT_VERSION(0, 4));
-	deploy(w, "db:1@" NEW);
-	assert_int_equal(report(w, MANAGER, old_image(true), IMAGE_ID), 0);
-	assert_tag(w, "none");
 }
 
 static void a_pull_to_workers_is_recorded_by_its_digest(void **state)
@@ -237,7 +220,7 @@ int main(void)
 		TEST(only_a_user_of_a_manager_moves_a_tag_by_a_report),
 		TEST(a_deploy_moves_a_tag_only_to_the_registrys_answer),
 		TEST(an_answer_from_before_the_last_move_does_not_count),
-		TEST(a_limited_operator_and_an_older_format_move_no_tag),
+		TEST(a_limited_operator_moves_no_tag),
 		TEST(a_pull_to_workers_is_recorded_by_its_digest),
 		TEST(a_removed_tag_leaves_its_image_too),
 		TEST(a_build_ends_the_record),

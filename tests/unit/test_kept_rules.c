@@ -27,20 +27,10 @@
 
 static struct world *w;
 
-static void set_format(uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = format;
-	commit(w, tx);
-	store_tx_free(tx);
-}
-
 static int set_up(void **state)
 {
 	(void)state;
 	w = world_with_neighbor();
-	set_format(FORMAT_VERSION(0, 5));
 	return 0;
 }
 
@@ -149,7 +139,7 @@ static void a_file_with_a_version_keeps_the_rules_too(void **state)
 	assert_true(msg_equal(&before->base, &db()->spec->base));
 }
 
-static void a_choice_a_rollback_and_an_older_format_switch(void **state)
+static void a_choice_and_a_rollback_switch(void **state)
 {
 	(void)state;
 	deploy(BY_MIXED("db"));
@@ -162,11 +152,6 @@ static void a_choice_a_rollback_and_an_older_format_switch(void **state)
 	deploy(BY_COMPOSE("db"));
 	MUST(w, FULL, "StackApply", "intent { chose_rules: true } spec { name: shop %s }",
 	     BY_MIXED("db"));
-	assert_false(spec_follows_compose(db()->spec));
-
-	set_format(FORMAT_VERSION(0, 4));
-	deploy(BY_COMPOSE("db"));
-	deploy(BY_MIXED("db"));
 	assert_false(spec_follows_compose(db()->spec));
 }
 
@@ -220,7 +205,7 @@ int main(void)
 		TEST(the_files_own_policy_wins_until_it_is_removed),
 		TEST(new_services_get_the_rules_and_jobs_no_policy),
 		TEST(a_file_with_a_version_keeps_the_rules_too),
-		TEST(a_choice_a_rollback_and_an_older_format_switch),
+		TEST(a_choice_and_a_rollback_switch),
 		TEST(a_service_without_a_task_is_refused),
 		TEST(an_update_from_a_file_keeps_the_tasks),
 		TEST(an_update_that_edits_the_label_switches),

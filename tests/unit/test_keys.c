@@ -12,7 +12,6 @@
 #include "base/str.h"
 #include "cli/compose/compose.h"
 #include "cli/compose/schema.h"
-#include "proto/format_version.h"
 #include "tests/lib/bundle.h"
 #include "tests/unit/control_fixture.h"
 
@@ -467,12 +466,7 @@ static char *deploy_and_pack(const char *text, bool should_deploy, struct sw_buf
 		struct world *w = world_new();
 		Pb__StackApplyReply *reply = new_stack_apply_reply();
 		struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-		Pb__Cluster *cluster = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
 
-		cluster->format_version = newest_supported_format;
-		commit(w, tx);
-		store_tx_free(tx);
-		tx = store_tx_new(w->store, w->now_ms);
 		add_backup_target(tx, 1, "one");
 		add_backup_target(tx, 2, "two");
 		commit(w, tx);

@@ -4,7 +4,6 @@
 #include "manager/control/deploy/stack_checks.h"
 #include "manager/data/companion_pool.h"
 #include "proto/compose_rules.h"
-#include "proto/format_version.h"
 #include "tests/unit/control_fixture.h"
 
 /* The services are numbered from 0. */
@@ -107,7 +106,7 @@ static void a_restart_follows_a_chain_against_the_order_of_the_file(void **state
 	msg_set_str(&changed->services[N_SERVICES - 1]->task->container->image, "other");
 	sw_automsg Pb__StackApplyReply *reply = deploy_and_get_reply(w, changed);
 
-	assert_int_equal(reply->n_updated, N_SERVICES);
+	assert_int_equal(reply->n_plan, N_SERVICES);
 	assert_int_equal(find_service(w, "big_0")->spec->task->force_update, 1);
 }
 
@@ -193,15 +192,7 @@ static void the_pool_finds_the_same_companions_as_a_full_search(void **state)
 
 static int set_up(void **state)
 {
-	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-	Pb__Cluster *cluster =
-		store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(w->store)->id);
-
-	cluster->format_version = newest_supported_format;
-	commit(w, tx);
-	store_tx_free(tx);
-	*state = w;
+	*state = world_new();
 	return 0;
 }
 

@@ -17,7 +17,6 @@
 #include "base/str.h"
 #include "overlay/kernel/own_ipv6.h"
 #include "proto/condition/legacy.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "runtime/container/connections.h"
@@ -85,7 +84,7 @@ static struct {
 	unsigned n_connections; /* how many connections each container has had */
 	unsigned n_queued;      /* the length of each container's accept queue */
 	uint64_t last_output_ms;
-	bool compose_rules, has_format_3, has_format_5, has_longer_grace, is_in_backup;
+	bool compose_rules, has_longer_grace, is_in_backup;
 } host;
 
 /*
@@ -758,10 +757,6 @@ static void do_assign(char *args)
 			      "service_labels { key: swarm.rules value: compose }");
 	for (size_t i = 0; host.has_longer_grace && i < staged_message->n_tasks; i++)
 		staged_message->tasks[i]->stop_grace_ms = 60000;
-	for (size_t i = 0; host.has_format_3 && i < staged_message->n_tasks; i++)
-		staged_message->tasks[i]->format_version = FORMAT_VERSION(0, 3);
-	for (size_t i = 0; host.has_format_5 && i < staged_message->n_tasks; i++)
-		staged_message->tasks[i]->format_version = FORMAT_VERSION(0, 5);
 	tasks_apply_assignments(agent->tasks, staged_message);
 	msg_text_edit(staged_message, "-snapshot -tasks -secrets -configs -registries -networks");
 }
@@ -937,8 +932,6 @@ static void do_shut_down(char *args)
 static void do_set_flag(char *args)
 {
 	host.compose_rules |= sw_streq(args, "compose");
-	host.has_format_3 |= sw_streq(args, "format-3");
-	host.has_format_5 |= sw_streq(args, "format-5");
 	host.has_longer_grace |= sw_streq(args, "longer-grace");
 	host.is_in_backup ^= sw_streq(args, "backup");
 	host.no_image |= sw_streq(args, "no-image");
@@ -966,7 +959,7 @@ static const struct transcript_command commands[] = {
 	{"case", do_begin_case}, /* TITLE: starts over with an empty node */
 	/*
 	 * FLAG: "no-image" removes the image, "verbose" shows the container specs, "published"
-	 * publishes a port, "compose" selects its rules, "format-3" or "format-5" a format,
+	 * publishes a port, "compose" selects its rules,
 	 * "longer-grace" gives the service a grace period of a minute,
 	 * "backup" begins or ends one, and "no-network" starts the next agent without networking
 	 */

@@ -94,13 +94,6 @@ static const char *deploy_checkout(struct checkout c)
 #define PLAN(...)          DEPLOY(__VA_ARGS__, .is_plan = true)
 #define assert_passes(out) assert_string_equal(out, "")
 
-static int set_up_empty(void **state)
-{
-	set_up(state);
-	set_format(FORMAT_VERSION(0, 6));
-	return 0;
-}
-
 /* ---- variables ---- */
 
 static void a_variable_that_loses_its_value_is_a_risk_once(void **state)
@@ -314,7 +307,7 @@ static void a_second_stack_beside_the_former_one_is_a_risk(void **state)
 	assert_false(is_hidden("shop_rows"));
 }
 
-#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up_empty, tear_down_all)
+#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down_all)
 
 int main(void)
 {

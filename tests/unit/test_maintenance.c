@@ -116,10 +116,7 @@ static int set_up(void **state)
 {
 	(void)state;
 	w = world_new();
-	sw_autofree char *format =
-		sw_asprintf("format_version: %u ca_key: key", newest_supported_format);
-
-	edit(PB__KIND__KIND_CLUSTER, 1, format);
+	edit(PB__KIND__KIND_CLUSTER, 1, "ca_key: key");
 	put_object(w, PB__KIND__KIND_NODE,
 		   "id: 1 state: NODE_READY spec { } description { hostname: n1 }");
 	put_object(w, PB__KIND__KIND_OPERATOR, "id: ci name: ci projects: shop");
@@ -181,9 +178,6 @@ static void test_the_manager_checks_the_request(void **state)
 		       "no route leads to service shop_db");
 	expect_refusal(FULL, "ref: shop_web maintenance { allow: office }", SW_EINVAL,
 		       "expected an address or a range");
-	edit(PB__KIND__KIND_CLUSTER, 1, "format_version: 5");
-	expect_refusal(FULL, "ref: shop_web maintenance { }", SW_EPRECOND,
-		       "needs format version 0.6");
 	assert_page(NO_PAGE);
 }
 
@@ -376,14 +370,6 @@ static void test_no_replicas_are_no_maintenance(void **state)
 	hold_project();
 	assert_page(HTTP_RESTORE_MESSAGE);
 	MUST(w, FULL, "ServiceScale", "ref: shop_web replicas: 0");
-	assert_page(NO_PAGE);
-}
-
-static void test_an_earlier_format_gets_no_page(void **state)
-{
-	(void)state;
-	edit(PB__KIND__KIND_CLUSTER, 1, "format_version: 5");
-	hold_project();
 	assert_page(NO_PAGE);
 }
 

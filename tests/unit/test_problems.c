@@ -19,7 +19,6 @@
 #include "proto/condition/problems.h"
 #include "proto/container.h"
 #include "proto/data/held_data.h"
-#include "proto/format_version.h"
 #include "proto/route/http_maintenance.h"
 #include "proto/route/http_route.h"
 #include "tests/lib/msg_text.h"
@@ -130,15 +129,14 @@ static int64_t wall_ms(void *arg)
 	return w->now_ms;
 }
 
-static void set_up(const char *format)
+static void set_up(void)
 {
 	w = world_new();
 	w->now_ms = START_MS;
 	w->control.env.list_managers = list_managers;
 	w->control.env.proposer.wall_ms = wall_ms;
 	leader_trouble = (struct sw_trouble){0};
-	apply_owned(sw_asprintf(
-		"CLUSTER 1 format_version: %s; BACKUP_TARGET v spec { name: vault }", format));
+	apply("BACKUP_TARGET v spec { name: vault }");
 	for (unsigned i = 1; i <= SW_COUNT(managers); i++) {
 		char name[8];
 
@@ -279,7 +277,6 @@ static void begin_to_adopt(void)
 	"SERVICE shop spec { task { container { " MOUNT("shop_a")                                \
 		MOUNT("shop_b") "} } }; VOLUME_COPY shop_b@n1 name: shop_b node_id: n1 users { " \
 				"service_id: shop slot: 1 }; "
-#define IN_FORMAT_0_6   "CLUSTER 1 format_version: 6; "
 #define PROJECT_STANDBY "policy { standby_every_ms: 60000 standby_project: shop } "
 #define DAILY           "backup { target: vault cron: \"@daily\" }"
 #define HOOK            "CLUSTER 1 entry { hook: blog_db "
@@ -327,11 +324,9 @@ static const struct problem_case {
 	{"route-refused", "shop_db is not served as it asks", DB,
 	 "HTTP_SITE shop problems: \"the host is taken\""},
 	{"maintenance", "shop_db is in maintenance", NOT_IN_0_4, "shop_db shop",
-	 IN_FORMAT_0_6 "SERVICE shop maintenance { message: soon actor: ann since_ms: " AT_START
-		       " }"},
+	 "SERVICE shop maintenance { message: soon actor: ann since_ms: " AT_START " }"},
 	{"away-for-restore", "shop_db shows the maintenance page for a restore", NOT_IN_0_4,
 	 "shop_db shop",
-	 IN_FORMAT_0_6
 	 "HTTP_SITE shop rules { host: \"a.example\" maintenance { message: \"" HTTP_RESTORE_MESSAGE
 	 "\" } }"},
 	{"port-kept", "shop_db does not get a published port everywhere", BY_TITLE,
@@ -379,7 +374,7 @@ static const struct problem_case {
 	 STANDBY MIRROR(AT_START) ";" DOWN("n1") ";" DOWN("n2")},
 	{"standby-not-one-instant", "shop has standbys that are not of one instant", NOT_IN_0_4,
 	 "shop",
-	 IN_FORMAT_0_6 TWO_VOLUMES GROUP PROJECT_STANDBY
+	 TWO_VOLUMES GROUP PROJECT_STANDBY
 	 "mirrors { node_id: n2 is_standby: true }; "
 	 "VOLUME_GROUP other members { name: shop_b } primary_id: n2 " PROJECT_STANDBY "; "
 	 "VOLUME_COPY shop_b@n1 group_id: other; NODE n3 spec { availability: PAUSE }"},
@@ -395,9 +390,9 @@ static const struct problem_case {
 	{"backup-not-one-instant", "shop has a backup that is not of one instant", VOLUME,
 	 GROUP "backup { project: shop joint { why_apart: w } }"},
 	{"backup-incomplete", "shop_a has an incomplete last backup", NOT_IN_0_4,
-	 "shop_db shop shop_a", IN_FORMAT_0_6 GROUP "backup { failed_commands { error: w } }"},
+	 "shop_db shop shop_a", GROUP "backup { failed_commands { error: w } }"},
 	{"long-pause", "shop_a needs a long pause for each backup or standby update", NOT_IN_0_4,
-	 "shop_db shop shop_a", IN_FORMAT_0_6 GROUP "policy { " DAILY " } forecast_ms: 2500"},
+	 "shop_db shop shop_a", GROUP "policy { " DAILY " } forecast_ms: 2500"},
 	{"sync-one-disk", "shop_a is on one disk", VOLUME, SYNC("")},
 	{"sync-no-takeover", "shop_a is out of service, and no standby has taken over", VOLUME,
 	 SYNC("") ";" DOWN("n1")},
@@ -432,8 +427,7 @@ static const struct problem_case {
 	{"adoption-unfinished", "The move of wiki is unfinished", BY_TITLE, "wiki", "",
 	 begin_to_adopt},
 	{"newer-image", "A newer image exists for shop", NOT_IN_0_4, "shop shop_db",
-	 IN_FORMAT_0_6 "SERVICE shop spec { task { container { image: \"db:1@sha256:1\" } } }",
-	 move_the_tag},
+	 "SERVICE shop spec { task { container { image: \"db:1@sha256:1\" } } }", move_the_tag},
 	{"node-down", "n2 is down", BY_NODES, "n2", DOWN("n2")},
 	{"node-disk-failed", "n2 cannot write to its disk", BY_NODES, "n2",
 	 FAULT("FAULT_DISK_FAILED", "cannot write to its disk")},
@@ -543,7 +537,7 @@ static bool check_case(const struct problem_case *c)
 static void a_sound_cluster_has_no_problem(void **state)
 {
 	(void)state;
-	set_up("5");
+	set_up();
 	w->now_ms = LATER_MS;
 	sw_automsg Pb__OverviewReply *reply = status(/* as_leader */ false);
 	sw_automsg Pb__ExplainReply *project = explain("shop");
@@ -561,7 +555,7 @@ static void each_row_that_the_managers_find_is_listed_and_explained(void **state
 	for (size_t id = 0; id < PROBLEM_NODE_OTHER; id++) {
 		assert_true(id < SW_COUNT(cases));
 		assert_string_equal(cases[id].code, problem_rows[id].code);
-		set_up("5");
+		set_up();
 		n_failed += !check_case(&cases[id]);
 		tear_down();
 	}
@@ -581,7 +575,7 @@ static void check_reported_row(const struct problem_row *row, const char *phrase
 	sw_autofree char *title = sw_asprintf("%s %s", subjects[row->subject].name, phrase);
 	uint64_t key = key_as_in_0_4(phrase, subjects[row->subject].name);
 
-	set_up("5");
+	set_up();
 	if (row->subject == ABOUT_LEADER) {
 		leader_trouble = (struct sw_trouble){phrase, "d"};
 		store_alerts();
@@ -644,7 +638,7 @@ static void expect_listed(const char *code, const char *detail, const char *comm
 static void a_late_backup_follows_the_state_of_its_node(void **state)
 {
 	(void)state;
-	set_up("5");
+	set_up();
 	apply(GROUP "policy_ms: " AT_START " backup { due_ms: " AT_START
 		    " error: \"its node, n1, is down\" };" DOWN("n1"));
 	w->now_ms = LATER_MS;
@@ -663,7 +657,7 @@ static void a_late_backup_follows_the_state_of_its_node(void **state)
 static void an_update_that_has_lost_its_old_task_is_an_outage_within_seconds(void **state)
 {
 	(void)state;
-	set_up("5");
+	set_up();
 	apply("SERVICE shop prev_spec { } update { state: UPDATE_RUNNING is_of_stack: true };"
 	      "TASK shop state: TASK_PREPARING message: \"waiting to pull db\"");
 	w->now_ms += 19000;
@@ -681,7 +675,7 @@ static void an_update_that_has_lost_its_old_task_is_an_outage_within_seconds(voi
 static void a_rollback_that_would_hide_data_is_no_next_step(void **state)
 {
 	(void)state;
-	set_up("6");
+	set_up();
 	apply("SERVICE shop prev_spec { task { container { mounts { type: MOUNT_VOLUME source: "
 	      "shop_old target: \"/old\" } } } } update { state: UPDATE_PAUSED is_of_stack: true "
 	      "}");
@@ -692,7 +686,7 @@ static void a_rollback_that_would_hide_data_is_no_next_step(void **state)
 static void a_resumed_update_still_belongs_to_its_deploy(void **state)
 {
 	(void)state;
-	set_up("6");
+	set_up();
 	apply("STACK shop generation: 2; STACK_GENERATION f stack_id: shop generation: 1 spec { };"
 	      "STACK_GENERATION g stack_id: shop generation: 2 spec { }");
 	apply_owned(sw_asprintf("SERVICE other stack_id: shop prev_spec { task { container { } } } "
@@ -709,7 +703,7 @@ static void a_resumed_update_still_belongs_to_its_deploy(void **state)
 static void a_restore_is_the_next_step_only_while_no_copy_can_be_reached(void **state)
 {
 	(void)state;
-	set_up("6");
+	set_up();
 	apply("BACKUP_TARGET v survey { read_ms: 1 unseen { member: shop_gone project: shop "
 	      "time_ms: 5 snapshot: abcdef0123 } }");
 	expect_listed("newer-backup", "", "swarmctl stack restore shop");
@@ -734,7 +728,7 @@ static char *first_choice(void)
 static void a_service_that_fails_after_a_restore_is_offered_its_earlier_files(void **state)
 {
 	(void)state;
-	set_up("6");
+	set_up();
 	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { };"
 	      "VOLUME_COPY kept name: \"shop_a.kept-2\" node_id: n1");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
@@ -762,7 +756,7 @@ static void a_service_that_fails_after_a_restore_is_offered_its_earlier_files(vo
 static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(void **state)
 {
 	(void)state;
-	set_up("6");
+	set_up();
 	apply("STACK shop generation: 2; STACK_GENERATION f stack_id: shop generation: 1 spec { };"
 	      "STACK_GENERATION g stack_id: shop generation: 2 spec { }");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
@@ -794,7 +788,7 @@ static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(
 static void a_rollback_is_advised_only_if_it_has_a_target(void **state)
 {
 	(void)state;
-	set_up("6");
+	set_up();
 	apply("STACK shop generation: 2; STACK_GENERATION g stack_id: shop generation: 1 spec { };"
 	      "STACK_GENERATION h stack_id: shop generation: 2 failed: true spec { };"
 	      "SERVICE shop prev_spec { } update { state: UPDATE_PAUSED is_of_stack: true }");
@@ -813,7 +807,7 @@ static void a_rollback_is_advised_only_if_it_has_a_target(void **state)
 static void the_backup_from_before_a_deploy_is_offered_its_own_release(void **state)
 {
 	(void)state;
-	set_up("6");
+	set_up();
 	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { };"
 	      "BACKUP_TARGET far spec { name: far_away }");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
@@ -845,7 +839,7 @@ static void the_backup_from_before_a_deploy_is_offered_its_own_release(void **st
 static void a_remark_is_listed_last_and_does_not_count(void **state)
 {
 	(void)state;
-	set_up("5");
+	set_up();
 	apply("TASK blog stopped: true stopped_by_socket: true");
 	w->now_ms = LATER_MS;
 	sw_automsg Pb__OverviewReply *alone = status(/* as_leader */ false);
@@ -866,11 +860,15 @@ static void an_alert_from_before_an_upgrade_gets_its_code_without_an_event(void 
 	const uint64_t key = key_as_in_0_4("nodes", "is down");
 
 	(void)state;
-	set_up("4");
+	set_up();
 	apply(DOWN("n2"));
 	store_alerts();
-	assert_string_equal(store_alert(w->store, key)->problem->code, "");
-	apply("CLUSTER 1 format_version: 5");
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	msg_text_edit(((Pb__Alert *)store_tx_edit(tx, PB__KIND__KIND_ALERT, key))->problem,
+		      "-code");
+	commit(w, tx);
+	store_tx_free(tx);
 	store_alerts();
 	assert_string_equal(store_alert(w->store, key)->problem->code, "node-down");
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 1);
@@ -886,7 +884,7 @@ static void an_operator_of_one_project_has_no_other_subject_explained(void **sta
 	char *projects[] = {(char *)"blog"};
 
 	(void)state;
-	set_up("5");
+	set_up();
 	const struct rights rights = {w->store, "ann", .is_scoped = true, .projects = projects,
 				      .n_projects = 1};
 	sw_automsg Pb__ExplainReply *reply = msg_new(&pb__explain_reply__descriptor);

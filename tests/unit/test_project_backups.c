@@ -7,7 +7,6 @@
 #include "manager/volumes/status.h"
 #include "proto/container.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_version.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 
@@ -37,17 +36,6 @@ enum { MINUTE_MS = 60 * 1000, DAY_MS = 24 * 60 * MINUTE_MS };
 static struct world *w;
 static struct sw_buf said = SW_BUF_INIT(8192);
 
-static void set_format(uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = format;
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_upgrade_on_hold =
-		true;
-	commit(w, tx);
-	store_tx_free(tx);
-}
-
 static void add_target(const char *name)
 {
 	sw_autofree char *text = sw_asprintf(
@@ -72,7 +60,6 @@ static int set_up(void **state)
 			      "MANAGER } description { hostname: \"n1\" }"));
 	commit(w, tx);
 	store_tx_free(tx);
-	set_format(newest_supported_format);
 	leader_begin_term(w->control.env.leader, (uint64_t)w->now_ms);
 	add_target("far");
 	add_target("near");
@@ -257,18 +244,6 @@ static void status_tells_of_a_backup_that_is_not_whole(void **state)
 	pass_time(DAY_MS);
 	end_run("snapshot: \"cc\" joint { }");
 	assert_string_equal(alerts(), "");
-}
-
-static void an_upgrade_skips_no_backup(void **state)
-{
-	(void)state;
-	set_format(FORMAT_VERSION(0, 4));
-	deploy("shop", SHOP DAILY);
-	pass_time(60 * MINUTE_MS);
-	assert_false(backup_of("shop_rows")->is_running);
-	set_format(newest_supported_format);
-	pass_time(DAY_MS);
-	assert_true(group_is_in_run(group_of("shop_files"), backup_of("shop_rows")->run));
 }
 
 static void data_that_was_left_behind_is_no_part_of_the_project(void **state)

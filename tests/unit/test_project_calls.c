@@ -65,7 +65,6 @@ static int set_up(void **state)
 	(void)state;
 	world = world_new();
 	tx = store_tx_new(world->store, world->now_ms);
-	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 2");
 	for (uint64_t id = 1; id <= 3; id++) {
 		Pb__Node *n =
 			msg_text_read(&pb__node__descriptor,

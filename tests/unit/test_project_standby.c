@@ -6,7 +6,6 @@
 #include "manager/volumes/requests.h"
 #include "manager/volumes/status.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_version.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/yes_fixture.h"
 
@@ -20,17 +19,6 @@ enum { N_NODES = 3 };
 
 static struct world *w;
 static struct sw_buf said = SW_BUF_INIT(8192);
-
-static void set_format(uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-	Pb__Cluster *cluster = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
-
-	cluster->format_version = format;
-	cluster->format_upgrade_on_hold = true;
-	commit(w, tx);
-	store_tx_free(tx);
-}
 
 static void add_node(unsigned id)
 {
@@ -49,7 +37,6 @@ static int set_up(void **state)
 {
 	(void)state;
 	w = world_new();
-	set_format(newest_supported_format);
 	leader_begin_term(w->control.env.leader, (uint64_t)w->now_ms);
 	add_node(1);
 	return 0;
@@ -244,7 +231,7 @@ static void a_volumes_own_keys_win(void **state)
 	assert_string_equal(group_of("shop_files")->policy->standby_project, "");
 }
 
-static void bad_values_and_older_formats_are_refused(void **state)
+static void bad_values_are_refused(void **state)
 {
 	(void)state;
 	assert_has(deploy(SHOP "volume_policies { is_default: true standby_every_ms: 10 }"),
@@ -253,9 +240,6 @@ static void bad_values_and_older_formats_are_refused(void **state)
 			       "max_pause_ms: 600001 }"),
 		   "max_pause: expected at most 10m");
 	assert_has(promote(""), "there is no stack shop");
-	set_format(FORMAT_VERSION(0, 5));
-	assert_has(deploy(SHOP STANDBY), "x-swarm-standby");
-	assert_has(promote(""), "0.6");
 }
 
 static void only_a_client_that_knows_the_key_ends_the_standby(void **state)
@@ -373,7 +357,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_volumes_own_keys_win),
-		TEST(bad_values_and_older_formats_are_refused),
+		TEST(bad_values_are_refused),
 		TEST(only_a_client_that_knows_the_key_ends_the_standby),
 		TEST(data_that_was_left_behind_leaves_the_instant),
 		TEST(the_standbys_come_together_once_a_node_is_free),

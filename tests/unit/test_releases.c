@@ -4,7 +4,6 @@
 #include "base/str.h"
 #include "manager/control/backup/releases.h"
 #include "manager/data/copies.h"
-#include "proto/format_features.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 
@@ -21,20 +20,10 @@
 
 static struct world *world;
 
-static void set_format(uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(world->store, world->now_ms);
-
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = format;
-	commit(world, tx);
-	store_tx_free(tx);
-}
-
 static int set_up(void **state)
 {
 	(void)state;
 	world = world_new();
-	set_format(FEATURE_PROJECT_BACKUPS);
 	return 0;
 }
 
@@ -92,13 +81,13 @@ static void name_follows_the_content_and_the_key(void **state)
 static void stack_from_before_the_upgrade_gets_its_name(void **state)
 {
 	(void)state;
-	set_format(FORMAT_VERSION(0, 4));
-	sw_autofree char *before = deploy(STACK(WEB SECRET("one")));
-
-	assert_string_equal(before, "");
-	set_format(FEATURE_PROJECT_BACKUPS);
+	free(deploy(STACK(WEB SECRET("one"))));
 	struct store_tx *tx = store_tx_new(world->store, world->now_ms);
 
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_STACK, find_stack()->id), "-digest");
+	commit(world, tx);
+	store_tx_free(tx);
+	tx = store_tx_new(world->store, world->now_ms);
 	release_name_older_stacks(tx);
 	commit(world, tx);
 	store_tx_free(tx);
@@ -206,9 +195,6 @@ static int set_target(enum rpc_role role, const char *spec, const char *options)
 static void only_root_begins_keeping_and_nobody_ends_it_unawares(void **state)
 {
 	(void)state;
-	set_format(FORMAT_VERSION(0, 4));
-	assert_int_equal(set_target(RPC_ROLE_LOCAL, "keeps_cluster: true", ""), SW_EPRECOND);
-	set_format(FEATURE_PROJECT_BACKUPS);
 	assert_int_equal(set_target(RPC_ROLE_OPERATOR, "keeps_cluster: true", ""), SW_EDENIED);
 	assert_int_equal(set_target(RPC_ROLE_LOCAL, "keeps_cluster: true", ""), 0);
 	assert_int_equal(set_target(RPC_ROLE_OPERATOR, "keeps_cluster: true", "replace: true"),

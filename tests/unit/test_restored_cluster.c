@@ -25,13 +25,6 @@
 
 enum { TARGET_ID = 7, STATE_MS = 500000, MINUTE_MS = 60000 };
 
-static int set_up_with_past(void **state)
-{
-	set_up(state);
-	set_format(FORMAT_VERSION(0, 5));
-	return 0;
-}
-
 static void finish(struct store_tx *tx)
 {
 	assert_int_equal(store_tx_check_format_version(tx, &w->err), 0);
@@ -70,7 +63,7 @@ static void restore_on_n3(void)
 	pause_begin(tx);
 	finish(tx);
 	add(PB__KIND__KIND_NODE, &pb__node__descriptor,
-	    "id: 3 state: NODE_READY spec { } description { hostname: n3 format_version: 5 }");
+	    "id: 3 state: NODE_READY spec { } description { hostname: n3 }");
 	leader_begin_term(w->control.env.leader, w->now_ms);
 	settle();
 }
@@ -390,7 +383,7 @@ static void a_standby_on_a_dead_node_is_not_offered(void **state)
 		alerts(), "is out of reach, and so is its standby: swarmctl stack restore shop\n");
 }
 
-#define RESTORE_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_with_past, tear_down)
+#define RESTORE_TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {

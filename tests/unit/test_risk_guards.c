@@ -11,10 +11,9 @@
 #define RUN(name, image, mounts)         RUN_AS("REPLICATED", name, image, mounts)
 #define RUN_COMMAND(name, image, mounts) RUN_AS("REPLICATED_JOB", name, image, mounts)
 
-static int set_up_newest(void **state)
+static int set_up_stack(void **state)
 {
 	set_up_with_past(state);
-	set_format(FORMAT_VERSION(0, 6));
 	up("");
 	return 0;
 }
@@ -294,7 +293,7 @@ static void report_volume_of_redis(void)
 static const char *make_edit(void **state, const struct edit *edit)
 {
 	tear_down_all(state);
-	set_up_newest(state);
+	set_up_stack(state);
 	up(edit->before);
 	report_volume_of_redis();
 	if (edit->goes_down)
@@ -376,21 +375,7 @@ static void a_line_that_loses_its_variable_is_another_line(void **state)
 	assert_no_risk(plan(BY_VARIABLE("pg:17"), PG("pg:17@b", ROWS)));
 }
 
-static void an_older_format_stores_none_of_this(void **state)
-{
-	(void)state;
-	set_format(FORMAT_VERSION(0, 5));
-	apply(BY_VARIABLE("pg:16"), PG("pg:16@a", ROWS));
-	run_on("vb");
-	down("ref: shop");
-	deploy_with("unselected: store_db", "former_stacks: shop", "store", "");
-	assert_int_equal(w->err.code, 0);
-	assert_null(format_find_unsupported(format_requirements, FORMAT_VERSION(0, 5),
-					    &copy_of("rows")->base));
-	assert_false(copy_of("vb")->last_user_is_one_off);
-}
-
-#define GUARD_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_newest, tear_down_all)
+#define GUARD_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_stack, tear_down_all)
 
 int main(void)
 {

@@ -67,10 +67,9 @@ static void the_owner_and_the_mode_decide(void **state)
 	"after { image: " new_image " " AS_1000 USER(1000) " } " files "} "
 #define LOCKED_OUT KNOWS("app", "") ACCESS("app", "app", FILES(0, FILE_644))
 
-static int set_up_newest(void **state)
+static int set_up_stack(void **state)
 {
 	set_up_with_past(state);
-	set_format(FORMAT_VERSION(0, 6));
 	up("");
 	return 0;
 }
@@ -145,15 +144,6 @@ static void the_user_is_remembered_after_down(void **state)
 	assert_no_owners_wanted(KNOWS("app", ""), APP(AS_1000 DATA));
 }
 
-static void an_older_format_remembers_no_user(void **state)
-{
-	(void)state;
-	set_format(FORMAT_VERSION(0, 5));
-	up(APP(AS_1000 DATA));
-	down("ref: shop");
-	assert_no_owners_wanted(KNOWS("app", ""), APP(AS_1000 DATA));
-}
-
 static void a_global_service_is_judged_on_its_nodes(void **state)
 {
 #define GLOBAL(settings) WITH_IMAGE("shop_db", "mode: GLOBAL", "app", settings)
@@ -162,7 +152,7 @@ static void a_global_service_is_judged_on_its_nodes(void **state)
 	assert_has(plan(LOCKED_OUT, GLOBAL(AS_1000 DATA)), "exec -u 0 shop_db.0000000000001 chown");
 }
 
-#define USER_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_newest, tear_down_all)
+#define USER_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_stack, tear_down_all)
 
 int main(void)
 {

@@ -362,7 +362,6 @@ static void roll_back(void)
 static void a_rollback_restores_the_list_of_files(void **state)
 {
 	(void)state;
-	set_format(FORMAT_VERSION(0, 6));
 	apply(ONE_FILE, ROUTED);
 	apply(BOTH_FILES, ROUTED); /* this makes no generation */
 	apply(ONE_FILE, WEB(""));

@@ -39,7 +39,7 @@ enum { HOUR_MS = 3600 * 1000 };
 #define OUTSIDE          "is outside project shop"
 
 static const char *const objects[] = {
-	"CLUSTER id: c name: prod format_version: 6 backup_origin: here webhooks { error: theirs } "
+	"CLUSTER id: c name: prod format_version: 7 backup_origin: here webhooks { error: theirs } "
 	"http { dns_hook: theirs }",
 	"OPERATOR id: ci name: ci projects: shop",
 	"OPERATOR id: o2 name: theirs projects: shop_x",
@@ -291,7 +291,7 @@ static void expect(struct rpc_channel *caller, const char *line, const char *par
 static void no_reply_has_another_projects_marker(void **state)
 {
 	static const char *const cases[][2] = {
-		{"ClusterGet", "format_version: 6"},
+		{"ClusterGet", "format_version: 7"},
 		{"List kind: KIND_CLUSTER", "prod"},
 		{"List kind: KIND_NODE", "program: \"ours\""},
 		{"List kind: KIND_NODE ref: n1", "127.0.0.1"},
@@ -516,7 +516,7 @@ static void start_agent(void)
 	f.agent = serve(tables);
 	node = sw_asprintf(
 		"NODE id: n1 state: NODE_READY role: MANAGER raft_id: 1 spec { role: MANAGER } "
-		"description { hostname: n1 address: \"127.0.0.1\" peer_port: %d format_version: 4 "
+		"description { hostname: n1 address: \"127.0.0.1\" peer_port: %d format_version: 7 "
 		"troubles { service: shop_x_theirs } kept_ports { service_id: 1svcbtheirs00 } "
 		"kept_ports { service_id: 1svca00000000 program: ours } }",
 		rpc_server_port(f.agent));

@@ -121,12 +121,8 @@ static void a_gift_allows_only_itself(void **state)
 static void each_url_of_a_neighbor_needs_its_own_gift(void **state)
 {
 	struct world *w = world_with_shop();
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
 	(void)state;
-	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 6");
-	commit(w, tx);
-	store_tx_free(tx);
 	expect_success(w, deploy_web(w, FULL, "http { host: \"a.example\" port: 80 }", ""));
 	expect_refusal(w, deploy_web(w, CI, ASKS_NEIGHBOR("4180/"), ""),
 		       "service shop_x_db as the authenticator http://shop_x_db:4180/");
@@ -232,13 +228,9 @@ static void a_backup_command_enters_no_task_that_an_exec_could_not(void **state)
 {
 	struct world *w = world_with_shop();
 	struct store_iter it = {0};
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	size_t n_refused = 0;
 
 	(void)state;
-	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 6");
-	commit(w, tx);
-	store_tx_free(tx);
 	expect_success(w, deploy_web(w, CI, "before_backup { command: save }", ""));
 	expect_success(w, deploy_web(w, FULL, "task { container { privileged: true } }", ""));
 	run_until_idle(w);
@@ -428,13 +420,6 @@ static void try_widening(const struct widening *c, bool is_from_0_4, bool is_dow
 		return;
 	struct world *w = world_with_shop();
 
-	if (needs_0_6) {
-		struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-		msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "format_version: 6");
-		commit(w, tx);
-		store_tx_free(tx);
-	}
 	expect_success(w, deploy_as(w, FULL, c->given));
 	if (is_from_0_4)
 		forget_limits(w);

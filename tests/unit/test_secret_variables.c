@@ -12,22 +12,10 @@
 
 static struct world *w;
 
-static void set_format(uint32_t format)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-	Pb__Cluster *cluster =
-		store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(w->store)->id);
-
-	cluster->format_version = format;
-	commit(w, tx);
-	store_tx_free(tx);
-}
-
 static int set_up(void **state)
 {
 	(void)state;
 	w = world_with_neighbor();
-	set_format(FORMAT_VERSION(0, 5));
 	assert_int_equal(open_projects(w, "projects: shop"), 0);
 	assert_int_equal(deploy_web(w, FULL, USES_ENV, DECLARED("A=" MARKER)), 0);
 	return 0;
@@ -208,16 +196,6 @@ static void a_senseless_reference_is_refused(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		assert_refused(update_service(FULL, rows[i][0]), SW_EINVAL, rows[i][1]);
-}
-
-static void a_cluster_with_older_nodes_stores_no_such_task(void **state)
-{
-	(void)state;
-	set_format(FORMAT_VERSION(0, 4));
-	assert_refused(call_as(w, FULL, "ServiceCreate",
-			       "spec { name: b replicas: 1 task { container "
-			       "{ image: i " ENV_FILE("shop_env") "} } }"),
-		       SW_EPRECOND, "FileRef.as_env needs format version 0.5");
 }
 
 /* Such a client sends no intent, and takes x-secret-env for somebody else's extension. */

@@ -4,7 +4,6 @@
  * Tests updates to the cluster's settings: which changes are accepted, and what an update leaves
  * intact.
  */
-#include "proto/format_version.h"
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
@@ -154,24 +153,14 @@ static void each_setting_can_be_changed(void **state)
 	}
 }
 
-static void stopping_unanswered_needs_its_format(void **state)
+static void stopping_unanswered_is_stored(void **state)
 {
+	struct world *w = world_new();
+
 	(void)state;
-	for (uint32_t minor = 5; minor <= 6; minor++) {
-		struct world *w = world_new();
-		struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-		Pb__Cluster *stored = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
-
-		stored->format_version = FORMAT_VERSION(0, minor);
-		commit(w, tx);
-		store_tx_free(tx);
-		sw_automsg Pb__Cluster *c = read_settings(w);
-
-		c->stops_unanswered = true;
-		assert_int_equal(write_settings(w, c) == 0, minor == 6);
-		assert_int_equal(store_cluster(w->store)->stops_unanswered, minor == 6);
-		world_free(w);
-	}
+	assert_int_equal(edit_settings(w, "stops_unanswered: true"), 0);
+	assert_true(store_cluster(w->store)->stops_unanswered);
+	world_free(w);
 }
 
 static void writing_unchanged_settings_keeps_the_version(void **state)
@@ -381,7 +370,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_setting_can_be_changed),
-		cmocka_unit_test(stopping_unanswered_needs_its_format),
+		cmocka_unit_test(stopping_unanswered_is_stored),
 		cmocka_unit_test(writing_unchanged_settings_keeps_the_version),
 		cmocka_unit_test(old_invalid_pools_do_not_block_other_changes),
 		cmocka_unit_test(a_removed_node_stays_revoked_until_its_certificate_expires),

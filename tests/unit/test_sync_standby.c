@@ -5,7 +5,6 @@
 #include "manager/overview/overview.h"
 #include "manager/volumes/sync.h"
 #include "manager/volumes/sync_status.h"
-#include "proto/format_version.h"
 #include "proto/standby/sync_state.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/yes_fixture.h"
@@ -61,8 +60,6 @@ static int set_up(void **state)
 		store_tx_create(tx, PB__KIND__KIND_NODE,
 				msg_text_read(&pb__node__descriptor, text));
 	}
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		FORMAT_VERSION(0, 3);
 	commit(w, tx);
 	store_tx_free(tx);
 	leader_begin_term(w->control.env.leader, w->now_ms);
@@ -396,16 +393,12 @@ static void report(uint64_t node_id, const char *text)
 	     sync_apply_report(tx, it, node_id, r));
 }
 
-static void checks_are_stored_from_format_0_4_and_raise_alerts(void **state)
+static void checks_are_stored_and_raise_alerts(void **state)
 {
 	sw_autofree char *reason = NULL;
 
 	(void)state;
 	start_in_sync();
-	report(1, "checks { tally: 8 }");
-	assert_null(group()->sync->audit);
-	assert_null(group()->sync->primary->checks);
-	EDIT(Pb__Cluster, PB__KIND__KIND_CLUSTER, 1, it->format_version = FORMAT_VERSION(0, 4));
 	report(1, "checks { tally: 8 }");
 	report(2, "content: CONTENT_CURRENT checks { tally: 9 }");
 	report(1, "is_broken: true checks { tally: 7 went_back: true }");
@@ -442,7 +435,7 @@ int main(void)
 		TEST(two_disks_are_shown_only_while_that_is_so),
 		TEST(a_first_copy_alerts_only_if_it_is_stuck),
 		TEST(alerts_give_the_cause),
-		TEST(checks_are_stored_from_format_0_4_and_raise_alerts),
+		TEST(checks_are_stored_and_raise_alerts),
 		TEST(a_promotion_names_a_member_that_has_not_reached_the_standby),
 		TEST(removing_nodes_does_not_give_up_the_standbys_half),
 	};

@@ -4,7 +4,7 @@
  * Tests that a transaction cannot use a new field until the cluster has reached the format version
  * that introduced the field.
  *
- * Defining SW_NEXT_RELEASE simulates release 0.7, which introduces the field Cluster.placement.
+ * Defining SW_NEXT_RELEASE simulates release 0.8, which introduces the field Cluster.placement.
  */
 #define SW_NEXT_RELEASE
 #include "proto/format_version.c"
@@ -14,7 +14,7 @@
 static void a_new_field_needs_the_new_format_version(void **state)
 {
 	(void)state;
-	for (uint32_t minor_version = 1; minor_version <= 8; minor_version++) {
+	for (uint32_t minor_version = 7; minor_version <= 8; minor_version++) {
 		struct store *s = store_new();
 		struct store_tx *tx = store_tx_new(s, 1);
 		Pb__Cluster *c = msg_text_read(&pb__cluster__descriptor, "id: 1");

@@ -10,7 +10,6 @@
 #include "proto/container.h"
 #include "proto/data/held_data.h"
 #include "proto/data/volume_group.h"
-#include "proto/format_version.h"
 #include "proto/service_state.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
@@ -141,8 +140,6 @@ static int set_up(void **state)
 	w = world_new();
 	struct store_tx *tx = begin();
 
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version =
-		newest_supported_format;
 	store_tx_create(
 		tx, PB__KIND__KIND_NODE,
 		msg_text_read(&pb__node__descriptor,

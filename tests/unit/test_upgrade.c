@@ -10,9 +10,9 @@
 #include "tests/unit/leader_fixture.h"
 
 enum {
-	OLD_FORMAT = FORMAT_VERSION(0, 1),
-	NEW_FORMAT = FORMAT_VERSION(0, 2),
-	NEWEST_FORMAT = FORMAT_VERSION(0, 3)
+	OLD_FORMAT = FORMAT_VERSION(0, 6),
+	NEW_FORMAT = FORMAT_VERSION(0, 7),
+	NEWEST_FORMAT = FORMAT_VERSION(0, 8)
 };
 
 static void report_supported_format(struct world *w, uint64_t node_id, uint32_t format_version)
@@ -27,7 +27,10 @@ static void report_supported_format(struct world *w, uint64_t node_id, uint32_t 
 static struct world *setup_old_cluster(void)
 {
 	struct world *w = world_new();
+	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_version = OLD_FORMAT;
+	assert_int_equal(commit(w, tx), 0);
 	store_set_max_format_version(w->store, NEWEST_FORMAT);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_supported_format(w, id, OLD_FORMAT);

@@ -32,8 +32,7 @@ static int set_up_cluster(void **state)
 	set_up(state);
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
-	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1),
-		      "format_version: 6 http { labels: true }");
+	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1), "http { labels: true }");
 	store_tx_create(tx, PB__KIND__KIND_BACKUP_TARGET,
 			msg_text_read(&pb__backup_target__descriptor,
 				      "id: 7 spec { name: far repository: \"/b\" node_id: 1 }"));

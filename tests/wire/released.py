@@ -1,4 +1,6 @@
-"""Checks that every interface listed in released.txt still exists, and that the list has lost no line.
+"""Checks that every interface listed in released.txt still exists.
+
+The list has the documented names of all releases, and the messages of the previous release.
 
 Usage: released.py check BIN-DIR             test this source tree and its programs
        released.py list BIN-DIR SOURCE-DIR   print the interfaces of a release, for adding to released.txt
@@ -92,18 +94,10 @@ def is_accepted(bin_dir, line):
     return result.returncode == 0 and "--help" in result.stdout and "Commands:" not in result.stdout
 
 
-def lines_ever_committed():
-    history = run("git", "log", "--format=", "--patch", "--no-color", "--", RELEASED.name, cwd=RELEASED.parent)
-    if history.returncode != 0:
-        print(f"not checked for deleted lines: {history.stderr.strip()}")
-    return set(re.findall(r"^\+([a-z].*)", history.stdout, re.M))
-
-
 def check(bin_dir):
     released = set(RELEASED.read_text().splitlines())
     unlisted = {line for line in released - interfaces(bin_dir, RELEASED.parents[2]) if not line.startswith(NEVER_PUBLIC)}
     problems = [f"released, but gone: {line}" for line in sorted(unlisted) if not is_accepted(bin_dir, line)]
-    problems += [f"deleted from {RELEASED.name}: {line}" for line in sorted(lines_ever_committed() - released)]
     problems += [f"this test wrongly accepts: {line}"
                  for line in ("command nonsense", "command node nonsense", "command node ls --nonsense")
                  if is_accepted(bin_dir, line)]

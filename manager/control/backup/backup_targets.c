@@ -5,7 +5,6 @@
 #include "manager/control/backup/kept.h"
 #include "manager/control/internal.h"
 #include "manager/data/copies.h"
-#include "manager/store/features.h"
 #include "manager/volumes/origin.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
@@ -60,8 +59,7 @@ int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const P
 			       r->spec->name);
 	}
 	target->spec = msg_clone_of(Pb__BackupTargetSpec, r->spec);
-	target->refuses_deleting =
-		r->refuses_deleting && store_has_feature(c->env.store, FEATURE_OBSERVED_BACKUPS);
+	target->refuses_deleting = r->refuses_deleting;
 	((Pb__IdReply *)reply)->id = target->id;
 	keep_origin(tx);
 	return 0;
@@ -103,7 +101,6 @@ int ctl_tx_for_backup_target_remove(struct control *c, struct store_tx *tx,
 struct restic_call {
 	struct rpc_stream *stream; /* NULL once the caller has gone */
 	ProtobufCMessage *reply;
-	bool wants_all_origins;
 	char *node;
 	const struct store *store;
 	char *target;
@@ -138,22 +135,12 @@ static bool is_snapshot_visible(void *item, const void *arg)
 	       (volume == NULL || snapshot->time_ms / 1000 >= volume->created_ms / 1000);
 }
 
-/*
- * Release 0.2's swarmctl restores the latest snapshot, whoever wrote it. So it gets another cluster's
- * only if this one has none, as after a disaster.
- */
 static void copy_snapshots(const struct restic_call *call, const Pb__ResticReply *from)
 {
 	Pb__VolumeBackupsReply *to = (Pb__VolumeBackupsReply *)call->reply;
-	bool has_own = false;
 
 	for (size_t i = 0; i < from->n_snapshots; i++)
-		has_own |= sw_streq(from->snapshots[i]->host, to->origin);
-	for (size_t i = 0; i < from->n_snapshots; i++)
-		if (call->wants_all_origins || !has_own ||
-		    sw_streq(from->snapshots[i]->host, to->origin))
-			msg_add(&to->snapshots, &to->n_snapshots,
-				msg_clone(&from->snapshots[i]->base));
+		msg_add(&to->snapshots, &to->n_snapshots, msg_clone(&from->snapshots[i]->base));
 	msg_filter(to->snapshots, &to->n_snapshots, is_snapshot_visible, call);
 }
 
@@ -235,19 +222,14 @@ static void restic_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 }
 
 static void run_restic(struct control *c, struct rpc_stream *s, const Pb__Node *runner,
-		       const Pb__ResticRequest *request, bool wants_all_origins,
-		       ProtobufCMessage *owned_reply)
+		       const Pb__ResticRequest *request, ProtobufCMessage *owned_reply)
 {
 	static const struct rpc_method method = {RPC_Peer_Restic};
 	static const struct rpc_stream_ops ops = {.on_end = restic_on_caller_gone};
 	struct restic_call *call = sw_new(struct restic_call);
 
-	*call = (struct restic_call){s,
-				     owned_reply,
-				     wants_all_origins,
-				     sw_strdup(runner->description->hostname),
-				     c->env.store,
-				     sw_strdup(request->target->name)};
+	*call = (struct restic_call){s, owned_reply, sw_strdup(runner->description->hostname),
+				     c->env.store, sw_strdup(request->target->name)};
 	rpc_stream_set_ops(s, &ops, call);
 	rpc_call_unary(ctl_get_or_open_channel(c, runner), &method, &request->base,
 		       request->prunes ? PRUNE_TIMEOUT_MS : RESTIC_TIMEOUT_MS, restic_on_reply,
@@ -303,7 +285,7 @@ void ctl_on_backup_target_test(struct rpc_stream *s, const ProtobufCMessage *m, 
 	reply->node_id = runner->id;
 	msg_set_str(&reply->node, runner->description->hostname);
 	request.target = r->spec;
-	run_restic(arg, s, runner, &request, /* wants_all_origins */ false, &reply->base);
+	run_restic(arg, s, runner, &request, &reply->base);
 }
 
 void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -350,7 +332,7 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 	}
 	request.target = target->spec;
 	request.member = member;
-	run_restic(c, s, runner, &request, r->all_origins, &reply->base);
+	run_restic(c, s, runner, &request, &reply->base);
 }
 
 static void describe_project(const struct store_tx *tx, const char *stack, char *const *names,
@@ -370,15 +352,13 @@ static void describe_project(const struct store_tx *tx, const char *stack, char 
 	}
 }
 
-/* An agent of an earlier release would take the new requests for a test of the target. */
 static int find_lister(const struct store_tx *tx, const Pb__StackBackupRequest *r,
 		       const Pb__BackupTarget **ret_target, const Pb__Node **ret_runner,
 		       struct sw_error *err)
 {
 	const struct store *s = store_tx_get_store(tx);
 
-	return store_require_feature(s, FEATURE_PROJECT_BACKUPS, "a project's backup", err)
-		       ?: project_find_target(tx, r->stack, r->target, ret_target, err)
+	return project_find_target(tx, r->stack, r->target, ret_target, err)
 		       ?: volumes_find_runner(s, (*ret_target)->spec, ret_runner, err);
 }
 
@@ -415,7 +395,7 @@ void ctl_on_stack_backups(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	request.members = names;
 	request.n_members = sw_strv_len(names);
 	request.lists_latest = *r->stack == 0;
-	run_restic(c, s, runner, &request, /* wants_all_origins */ true, &reply->base);
+	run_restic(c, s, runner, &request, &reply->base);
 }
 
 static int check_target_may_be_pruned(const struct store *s, const Pb__BackupTarget *target,
@@ -437,7 +417,7 @@ static int check_target_may_be_pruned(const struct store *s, const Pb__BackupTar
 				       "a restore is reading from %s: try again afterward",
 				       target->spec->name);
 	}
-	return store_require_feature(s, FEATURE_PROJECT_BACKUPS, "pruning a target", err);
+	return 0;
 }
 
 void ctl_on_backup_target_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -465,6 +445,5 @@ void ctl_on_backup_target_prune(struct rpc_stream *s, const ProtobufCMessage *m,
 
 	retentions_add_for_prune(tx, request);
 	store_tx_free(tx);
-	run_restic(c, s, runner, request, /* wants_all_origins */ false,
-		   msg_new(&pb__backup_target_prune_reply__descriptor));
+	run_restic(c, s, runner, request, msg_new(&pb__backup_target_prune_reply__descriptor));
 }

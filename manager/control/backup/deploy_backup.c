@@ -2,7 +2,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "manager/volumes/history_view.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/restore_scope.h"
@@ -195,8 +194,6 @@ int deploy_backup_check(struct deployment *d, struct sw_error *err)
 		return 0;
 	if (stored == NULL && key_of(defaults) == NULL)
 		return 0;
-	if (store_require_feature(d->store, FEATURE_UNDO, "x-swarm-backup.before", err) != 0)
-		return err->code;
 	/* The deploy may be the one that leaves a broken target, so the files' settings come first. */
 	const Pb__BackupPolicy *policy = (defaults != NULL ? defaults->backup : NULL) ?: stored;
 	const Pb__VolumePolicy *present = members_default_policy(d->old);

@@ -4,7 +4,6 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "manager/control/backup/releases.h"
-#include "manager/store/features.h"
 #include "manager/volumes/requests.h"
 #include "proto/deploy/missing_parts.h"
 #include "proto/methods.h"
@@ -33,7 +32,7 @@ int kept_check_target_change(const struct store *s, bool is_local,
 			err, SW_EDENIED,
 			"only root on a manager's own host can have a target keep the "
 			"cluster: run this command there, or with --context ssh://root@HOST");
-	return format_require(store_format(s), FEATURE_PROJECT_BACKUPS, "--keep-cluster", err);
+	return 0;
 }
 
 /* ---- rollbacks ---- */

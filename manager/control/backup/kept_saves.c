@@ -9,7 +9,6 @@
 #include "base/str.h"
 #include "manager/control/backup/kept_changes.h"
 #include "manager/control/backup/releases.h"
-#include "manager/store/features.h"
 #include "proto/backup/kept_schedule.h"
 #include "proto/data/volume_group.h"
 #include "proto/msg.h"
@@ -306,8 +305,7 @@ static void name_older_stacks(struct kept_saves *saves)
 	const struct store *s = saves->control->env.store;
 
 	if (!saves->has_unnamed_stacks || saves->is_naming ||
-	    store_count(s, PB__KIND__KIND_BACKUP_TARGET) == 0 ||
-	    !store_has_feature(s, FEATURE_PROJECT_BACKUPS))
+	    store_count(s, PB__KIND__KIND_BACKUP_TARGET) == 0)
 		return;
 	struct store_tx *tx = new_tx(saves->control);
 

@@ -5,7 +5,6 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/data/history.h"
-#include "manager/store/features.h"
 #include "proto/container.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
@@ -151,7 +150,7 @@ void release_set_name(struct store_tx *tx, uint64_t stack_id, const Pb__StackSpe
 	uint8_t key[PROJECT_KEY_SIZE];
 	char hash[SW_SHA256_HEX_SIZE];
 
-	if (store_cluster(s) == NULL || !store_has_feature(s, FEATURE_PROJECT_BACKUPS))
+	if (store_cluster(s) == NULL)
 		return;
 	const ProtobufCBinaryData *ca_key = &store_cluster(s)->ca_key;
 

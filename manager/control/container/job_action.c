@@ -49,12 +49,6 @@ int job_action_apply(struct store_tx *tx, const Pb__Service *job, const Pb__Task
 	bool ends_runs = request->action != PB__TASK_ACTION__TASK_ACTION_START && !only_signals;
 	struct store_iter it = {0};
 
-	/* A kill stores nothing new, and is what ends the wait for a lost run in every format. */
-	if (!is_kill && !store_keeps_reasons(store))
-		return sw_fail(err, SW_EPRECOND,
-			       "service %s is a job: stopping and starting one needs format "
-			       "version 0.4; see \"swarmctl cluster inspect\"",
-			       job->spec->name);
 	Pb__Service *edited = store_tx_edit(tx, PB__KIND__KIND_SERVICE, job->id);
 
 	reply->service_id = job->id;

@@ -8,7 +8,6 @@
 #include "manager/control/deploy/redeploy.h"
 #include "manager/control/internal.h"
 #include "manager/store/completion.h"
-#include "manager/store/features.h"
 #include "manager/store/task_requests.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
@@ -47,21 +46,13 @@ static bool is_container(const struct ordered_map *newest, const Pb__Task *t)
 }
 
 /* A pause or a signal leaves nothing to start again, so the containers of jobs can have them too. */
-static int check_action(const struct store *store, const Pb__Service *s, Pb__TaskAction action,
-			struct sw_error *err)
+static int check_action(const Pb__Service *s, Pb__TaskAction action, struct sw_error *err)
 {
-	bool uses_freezer = task_action_uses_freezer(action);
 	bool kills_one_off = s->one_off && action == PB__TASK_ACTION__TASK_ACTION_KILL;
 
-	if (uses_freezer && store_has_feature(store, FEATURE_PAUSING))
+	if (task_action_uses_freezer(action) || kills_one_off)
 		return 0;
-	if (kills_one_off && store_has_feature(store, FEATURE_JOB_SIGNALS))
-		return 0;
-	if (uses_freezer)
-		return sw_fail(err, SW_EPRECOND,
-			       "pausing a service needs format version 0.4; see "
-			       "\"swarmctl cluster inspect\"");
-	return task_requests_check_service(store, s, err);
+	return task_requests_check_service(s, err);
 }
 
 /* Any action through swarmctl shows that an operator has seen to the container. */
@@ -72,8 +63,7 @@ static void note_who_stops(struct store_tx *tx, const Pb__Task *t,
 		       r->action == PB__TASK_ACTION__TASK_ACTION_KILL;
 	bool is_by_socket = r->is_from_socket && is_stop;
 
-	if (is_by_socket == t->stopped_by_socket || (is_by_socket && task_is_stopped(t)) ||
-	    !store_has_feature(store_tx_get_store(tx), FEATURE_PROBLEM_CODES))
+	if (is_by_socket == t->stopped_by_socket || (is_by_socket && task_is_stopped(t)))
 		return;
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, t->id))->stopped_by_socket =
 		is_by_socket;
@@ -93,7 +83,7 @@ int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const Prot
 	if (rc == 0 && service_is_job(s) && !s->one_off && r->task_id == 0 &&
 	    !task_action_uses_freezer(r->action))
 		return job_action_apply(tx, s, &request, reply, err);
-	if (rc != 0 || (rc = check_action(c->env.store, s, r->action, err)) != 0)
+	if (rc != 0 || (rc = check_action(s, r->action, err)) != 0)
 		return rc;
 	sw_auto(ordered_map) struct ordered_map newest = store_newest_tasks(c->env.store, s);
 
@@ -127,10 +117,9 @@ static bool has_stopped_container(const struct store *store, const Pb__Service *
 	return false;
 }
 
-static bool can_run_again(const struct store *store, const Pb__ServiceSpec *spec)
+static bool can_run_again(const Pb__ServiceSpec *spec)
 {
-	return store_has_feature(store, FEATURE_RERUNS) &&
-	       rules_of_service(spec)->keeps_containers && spec->schedule == NULL;
+	return rules_of_service(spec)->keeps_containers && spec->schedule == NULL;
 }
 
 /*
@@ -145,8 +134,7 @@ static bool retry_failing_tasks(struct store_tx *tx, const Pb__Service *s)
 	bool has_asked = false;
 
 	if (deployed->revision_id != s->revision_id || service_is_updating(s) ||
-	    service_update_is_paused(s) || !store_has_feature(store, FEATURE_RETRIES) ||
-	    task_requests_check_service(store, s, NULL) != 0)
+	    service_update_is_paused(s) || task_requests_check_service(s, NULL) != 0)
 		return false;
 	sw_auto(ordered_map) struct ordered_map newest = store_newest_tasks(store, s);
 	struct ordered_map_iter it = ordered_map_begin(&newest);
@@ -207,7 +195,7 @@ static bool needs_start(const struct store_tx *tx, const Pb__Service *s, bool re
 	if (s->stopped || s->must_create || service_run_was_stopped(s) ||
 	    has_stopped_container(store, s))
 		return true;
-	if (!can_run_again(store, s->spec))
+	if (!can_run_again(s->spec))
 		return false;
 	return service_last_run_has_state(deployed, PB__JOB_STATE__JOB_FAILED) ||
 	       is_hook_due(store, s, reruns);
@@ -223,7 +211,7 @@ static bool mark_finished_as_stopped(struct store_tx *tx, const Pb__Service *s)
 	const struct store *store = store_tx_get_store(tx);
 	size_t n_marked = 0;
 
-	if (!can_run_again(store, s->spec) || spec_pre_start_owner(s->spec) != NULL)
+	if (!can_run_again(s->spec) || spec_pre_start_owner(s->spec) != NULL)
 		return false;
 	if (service_is_job(s))
 		return service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED);
@@ -278,17 +266,14 @@ static void create_without_start(struct store_tx *tx, uint64_t service_id, bool 
 
 int service_action_check_deploy(const struct deployment *d, struct sw_error *err)
 {
-	bool has_feature = store_has_feature(d->store, FEATURE_CREATE_WITHOUT_START);
-
 	for (size_t i = 0; d->request->no_start && i < d->spec->n_services; i++) {
 		const Pb__ServiceSpec *spec = d->spec->services[i];
-		bool is_possible = has_feature && rules_of_service(spec)->keeps_containers;
 
-		if (deployment_selects(d, spec) && !is_possible)
-			return sw_fail(err, SW_EPRECOND,
-				       "service %s: creating it without a start needs Compose's "
-				       "rules, and format version 0.4",
-				       spec->name);
+		if (deployment_selects(d, spec) && !rules_of_service(spec)->keeps_containers)
+			return sw_fail(
+				err, SW_EPRECOND,
+				"service %s: creating it without a start needs Compose's rules",
+				spec->name);
 	}
 	return 0;
 }

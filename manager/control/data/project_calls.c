@@ -9,8 +9,8 @@
 #include "manager/control/deploy/overtaking.h"
 #include "manager/control/operator/rights.h"
 #include "manager/scope/gifts.h"
-#include "manager/store/features.h"
 #include "proto/data/project_mount.h"
+#include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/node/node_fault.h"
@@ -118,7 +118,7 @@ static void on_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	reply->format_version = format_version_of_cluster(cluster);
 	if (project != NULL) {
 		reply->project = msg_clone_of(Pb__Project, project);
-	} else if (cluster != NULL && store_has_feature(store, FEATURE_PROJECT_FILES)) {
+	} else if (cluster != NULL) {
 		/* Each attempt at a first deploy gets the same key, and so can resume the upload. */
 		reply->project = msg_new(&pb__project__descriptor);
 		reply->project->key = derive_key(&cluster->ca_key, r->stack);

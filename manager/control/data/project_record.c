@@ -2,7 +2,6 @@
 
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/store/features.h"
 #include "proto/data/project_mount.h"
 #include "proto/msg.h"
 #include "proto/pki/project_key.h"
@@ -45,12 +44,10 @@ int ctl_put_project(struct control *c, struct store_tx *tx, const Pb__StackSpec 
 {
 	const Pb__Project *old = (const Pb__Project *)store_find_by_name(
 		c->env.store, PB__KIND__KIND_PROJECT, spec->name);
-	bool has_new_identity = sent->identity != NULL &&
-				store_has_feature(c->env.store, FEATURE_PROJECT_IDENTITIES) &&
-				(old == NULL || old->identity == NULL ||
-				 !msg_equal(&old->identity->base, &sent->identity->base));
-	bool has_remarks = sent->remarks != NULL && sent->remarks->n_hashes <= SOURCES_MAX &&
-			   store_has_feature(c->env.store, FEATURE_PROJECT_REMARKS);
+	bool has_new_identity =
+		sent->identity != NULL && (old == NULL || old->identity == NULL ||
+					   !msg_equal(&old->identity->base, &sent->identity->base));
+	bool has_remarks = sent->remarks != NULL && sent->remarks->n_hashes <= SOURCES_MAX;
 	Pb__Project *project;
 
 	if (sent->key.len != PROJECT_KEY_SIZE ||

@@ -7,7 +7,6 @@
 #include "manager/control/deploy/obstacles.h"
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/control/route/route_warnings.h"
-#include "manager/store/features.h"
 #include "manager/volumes/carry_plan.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
@@ -29,7 +28,7 @@ static bool renews_volumes(const struct deployment *d, const Pb__ServiceSpec *sp
 /* A rollback restores its target's mounts, the inherited ones included. */
 static void inherit_mounts(struct deployment *d)
 {
-	if (d->is_rollback || !store_has_feature(d->store, FEATURE_INHERITED_MOUNTS))
+	if (d->is_rollback)
 		return;
 	for (size_t i = 0; i < d->spec->n_services; i++) {
 		Pb__ServiceSpec *spec = d->spec->services[i];

@@ -266,7 +266,7 @@ static bool is_obstacle(const struct control *c, const Pb__VolumeCopy *copy)
 {
 	if (is_on_unavailable_node(c, copy) || is_left_behind(c, copy))
 		return true;
-	return claims_are_heeded(c->env.store) && !has_running_user(c, copy) &&
+	return !has_running_user(c, copy) &&
 	       (is_out_of_bounds(c, copy) ||
 		held_data_is_missing(store_node(c->env.store, copy->node_id), copy->name));
 }

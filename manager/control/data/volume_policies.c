@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
-#include "manager/store/features.h"
 #include "proto/data/volume_group.h"
 #include "proto/msg.h"
 
@@ -156,12 +155,6 @@ static int check_default_policy(const struct control *c, const Pb__VolumePolicy 
 			       key);
 	if (p->max_pause_ms > PAUSE_MAX_MS)
 		return sw_fail(err, SW_EINVAL, "the project's max_pause: expected at most 10m");
-	/* These are old fields with a new meaning, so the store's own check would let them pass. */
-	if ((p->standby_every_ms | p->max_pause_ms) != 0 &&
-	    store_require_feature(c->env.store, FEATURE_PROJECT_STANDBYS,
-				  p->standby_every_ms != 0 ? key : "a project's max_pause",
-				  err) != 0)
-		return err->code;
 	if (!is_period_in_range(p))
 		return sw_fail(err, SW_EINVAL, "x-swarm-standby.every: expected 1s to 168h");
 	if (p->backup != NULL && check_backup_policy(c, p->backup, err) != 0)

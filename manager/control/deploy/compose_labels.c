@@ -2,7 +2,6 @@
 
 #include "base/str.h"
 #include "manager/control/internal.h"
-#include "manager/store/features.h"
 #include "proto/container.h"
 #include "proto/container/compose_container.h"
 #include "proto/msg.h"
@@ -78,9 +77,6 @@ void compose_labels_apply(struct store_tx *tx, const Pb__StackSpec *spec)
 {
 	uint64_t id;
 
-	/* An older manager would take a labeled network for a changed one. */
-	if (!store_has_feature(store_tx_get_store(tx), FEATURE_COMPOSE_LABELS))
-		return;
 	for (size_t i = 0; i < spec->n_networks; i++)
 		if (ctl_find_by_name(tx, PB__KIND__KIND_NETWORK, spec->networks[i]->name, &id) == 0)
 			label_network(tx, spec->name, id);

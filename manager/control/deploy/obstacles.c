@@ -5,7 +5,6 @@
 #include "manager/control/image/image_spares.h"
 #include "manager/data/cannot_start.h"
 #include "manager/sched/prospects.h"
-#include "manager/store/features.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/deploy/plan.h"
@@ -238,7 +237,7 @@ void obstacles_find(struct deployment *d)
 	const Pb__RiskTerms *terms = &d->terms;
 	sw_auto(survey) struct survey survey = {d, report};
 
-	if (!terms->checks_starts || !store_has_feature(d->store, FEATURE_START_CHECKS))
+	if (!terms->checks_starts)
 		return;
 	for (size_t i = 0; i < terms->n_refused_images; i++)
 		sw_strmap_set(&survey.refusals, terms->refused_images[i]->key,

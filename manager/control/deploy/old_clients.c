@@ -1,7 +1,6 @@
 #include "manager/control/deploy/old_clients.h"
 
 #include "manager/control/backup/deploy_backup.h"
-#include "manager/store/features.h"
 #include "proto/container/secret_env.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
@@ -70,8 +69,7 @@ int old_client_complete_deploy(const struct store *s, Pb__StackApplyRequest *r,
 {
 	const Pb__Stack *stack =
 		(const Pb__Stack *)store_find_by_name(s, PB__KIND__KIND_STACK, r->spec->name);
-	bool is_from_old_client = r->intent == NULL && r->risk_terms == NULL &&
-				  store_has_feature(s, FEATURE_DEPLOY_INTENTS);
+	bool is_from_old_client = r->intent == NULL && r->risk_terms == NULL;
 
 	if (stack == NULL)
 		return 0;

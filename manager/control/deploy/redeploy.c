@@ -4,7 +4,6 @@
 #include "base/str.h"
 #include "manager/orch/orch.h"
 #include "manager/store/completion.h"
-#include "manager/store/features.h"
 #include "manager/store/task_requests.h"
 #include "manager/volumes/carry.h"
 #include "proto/compose_rules.h"
@@ -48,7 +47,7 @@ static bool gets_another_try(const struct deployment *d, const Pb__Service *old,
 			     const Pb__ServiceSpec *new_spec)
 {
 	/* A rerun starts the failed containers as they are. */
-	if (d->request->rerun_finished && store_has_feature(d->store, FEATURE_RERUNS))
+	if (d->request->rerun_finished)
 		return false;
 	return rules_of_service(new_spec)->retries_given_up && deployment_selects(d, new_spec) &&
 	       has_given_up(d->store, old);
@@ -89,14 +88,14 @@ static bool could_be_job(const Pb__ServiceSpec *spec)
 	       msg_kv_get(spec->labels, spec->n_labels, NOT_A_JOB_LABEL) == NULL;
 }
 
-int redeploy_choose_mode(const struct store *store, bool is_awaited, const Pb__Service *old,
-			 Pb__ServiceSpec *spec, struct sw_error *err)
+int redeploy_choose_mode(bool is_awaited, const Pb__Service *old, Pb__ServiceSpec *spec,
+			 struct sw_error *err)
 {
 	/* One that has become a job stays one, even if nothing waits for it any longer. */
 	bool is_job = old != NULL && old->spec->mode == PB__SERVICE_MODE__REPLICATED_JOB &&
 		      old->spec->schedule == NULL && old->spec->task->restart != NULL;
 
-	if (could_be_job(spec) && store_has_feature(store, FEATURE_AWAITED_JOBS)) {
+	if (could_be_job(spec)) {
 		is_job |= is_awaited;
 		/* What an earlier release deployed as a service must not run again for nothing. */
 		if (old != NULL && !service_is_job(old)) {
@@ -250,10 +249,9 @@ static uint64_t wanted_fingerprint(const struct deployment *d, const Pb__Service
 				task->n_anchors);
 }
 
-static bool has_lineage(const struct deployment *d, const Pb__Service *s)
+static bool has_lineage(const Pb__Service *s)
 {
-	return rules_of_service(s->spec)->restarts_with_files &&
-	       store_has_feature(d->store, FEATURE_LINEAGES);
+	return rules_of_service(s->spec)->restarts_with_files;
 }
 
 /* The services that `s` depends on must have met their fates already. */
@@ -279,7 +277,7 @@ static enum fate find_fate(const struct deployment *d, const Pb__Service *s)
 		.wanted_fingerprint = wanted_fingerprint(d, s),
 	};
 
-	if (has_lineage(d, s))
+	if (has_lineage(s))
 		return fate_decide(&facts);
 	/* Any other service gets new containers wherever Compose would restart them. */
 	bool gets_new_tasks = facts.has_changed || facts.must_run || facts.dependency_is_recreated;
@@ -336,7 +334,7 @@ static void stop_containers(struct deployment *d, const Pb__Service *s)
 
 static Pb__PlanReason reason_for(const struct deployment *d, const Pb__Service *s, enum fate fate)
 {
-	bool follows_another = fate == FATE_RESTART || !has_lineage(d, s) ||
+	bool follows_another = fate == FATE_RESTART || !has_lineage(s) ||
 			       s->spec->task->n_anchors > 0 || has_changed_hook(d->tx, s);
 
 	return follows_another ? PB__PLAN_REASON__PLAN_REASON_DEPENDENCY
@@ -386,7 +384,7 @@ static bool meet_fate(struct deployment *d, const Pb__Service *s)
 /* Call this once all lineages are known, because a sidecar's fingerprint has those of its anchors. */
 static void record_fingerprint(struct deployment *d, const Pb__Service *s)
 {
-	if (s == NULL || !has_lineage(d, s))
+	if (s == NULL || !has_lineage(s))
 		return;
 	/* With --no-recreate, an existing service keeps its spec, whatever the files say. */
 	if (never_recreates(d) && stored_version_of(d->tx, s) != NULL)
@@ -412,7 +410,7 @@ static bool awaits_dependencies(const struct deployment *d, const Pb__Service *s
 	if (!d->is_rollback || service_is_job(s))
 		return true;
 	/* If a sidecar went first, it would join the anchor's old task, and then be stopped again. */
-	return has_lineage(d, s) && has_recreated_anchor(d->tx, s) && has_same_settings(d, s);
+	return has_lineage(s) && has_recreated_anchor(d->tx, s) && has_same_settings(d, s);
 }
 
 /* The job of a hook is a part of its service, so it goes without --remove-orphans. */
@@ -503,8 +501,7 @@ void redeploy_order_updates(struct deployment *d)
 		note_scaling(store_service(d->store, s->id), s->spec, d->reply);
 		note_left_out_dependent(d, s);
 		if (s->update != NULL && s->update->started_ms == store_tx_now(tx) &&
-		    store_tx_changes_object(tx, PB__KIND__KIND_SERVICE, s->id) &&
-		    store_has_feature(d->store, FEATURE_STACK_UPDATES))
+		    store_tx_changes_object(tx, PB__KIND__KIND_SERVICE, s->id))
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
 				->update->is_of_stack = true;
 		if (redeploy_gives_new_tasks(tx, s) && is_ordered(s->spec) &&

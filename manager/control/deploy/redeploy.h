@@ -26,7 +26,7 @@ void redeploy_order_file_updates(struct store_tx *tx);
  * managers do this, because only they know whether the service exists. `old` may be NULL.
  * `is_awaited` says whether another service of the stack waits for this one to complete.
  */
-int redeploy_choose_mode(const struct store *store, bool is_awaited, const Pb__Service *old,
-			 Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;
+int redeploy_choose_mode(bool is_awaited, const Pb__Service *old, Pb__ServiceSpec *spec,
+			 struct sw_error *err) SW_MUST_CHECK;
 /** Whether `tx` replaces the tasks of `s`: a stored service as `tx` leaves it, or NULL. */
 bool redeploy_gives_new_tasks(const struct store_tx *tx, const Pb__Service *s);

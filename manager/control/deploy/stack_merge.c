@@ -4,7 +4,6 @@
 #include "manager/control/deploy/stack_checks.h"
 #include "manager/control/network/adopted_ports.h"
 #include "manager/control/operator/visible.h"
-#include "manager/store/features.h"
 #include "proto/deploy/kept_rules.h"
 #include "proto/deploy/merge.h"
 
@@ -100,7 +99,7 @@ static int merge_with_intent(const struct control *c, Pb__StackApplyRequest *r,
 			     struct deploy_state state, Pb__StackApplyReply *reply,
 			     struct sw_error *err)
 {
-	const struct merge_needs needs = merge_needs(r, state.format);
+	const struct merge_needs needs = merge_needs(r);
 	sw_auto(object_vector) struct object_vector tasks = {0}, networks = {0}, renewed = {0};
 
 	for (size_t i = 0; i < state.n_services; i++) {
@@ -133,7 +132,6 @@ int stack_merge(const struct control *c, Pb__StackApplyRequest *r, bool is_rollb
 	const uint64_t stack_id = stack != NULL ? stack->id : 0;
 	sw_auto(object_vector) struct object_vector services = list_services(store, stack_id);
 	const struct deploy_state state = {
-		.format = store_format(store),
 		.stack_id = stack_id,
 		.services = (const Pb__Service *const *)services.items,
 		.n_services = services.n,

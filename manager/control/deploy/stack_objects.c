@@ -197,8 +197,8 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool
 			       "its files again instead",
 			       spec->name);
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
-	ctl_normalize_ports(d->store, copy);
-	ctl_warn_about_own_ports(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
+	ctl_normalize_ports(copy);
+	ctl_warn_about_own_ports(copy, &d->reply->warnings, &d->reply->n_warnings);
 	database_ports_add_warnings(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
 	warn_about_idle_command(d, copy);
 	rc = ctl_resolve_names(d->tx, copy, err);
@@ -208,7 +208,7 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool
 	}
 	if (old != NULL)
 		continue_service(d, old, copy);
-	if (redeploy_choose_mode(d->store, is_awaited, old, copy, err) != 0) {
+	if (redeploy_choose_mode(is_awaited, old, copy, err) != 0) {
 		msg_free(&copy->base);
 		return err->code;
 	}

@@ -2,7 +2,6 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/store/features.h"
 #include "proto/container.h"
 #include "proto/image/image_owner.h"
 #include "proto/image_name.h"
@@ -50,8 +49,6 @@ int image_owners_add(struct store_tx *tx, uint64_t row_id, const Pb__ImageOwner 
 			err, SW_EINVAL,
 			"an image's owner needs a project and a service, and at most %d bytes",
 			OWNER_MAX_BYTES);
-	if (!store_has_feature(store_tx_get_store(tx), FEATURE_IMAGE_OWNERS))
-		return 0;
 	Pb__Image *image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, row_id);
 	Pb__ImageOwner *entry = edit_entry(tx, row_id, owner);
 

@@ -7,7 +7,7 @@
 #include "base/strmap.h"
 #include "manager/store/tx.h"
 
-/** Makes the image the latest build of the owner's service. Does nothing before format 0.4. */
+/** Makes the image the latest build of the owner's service. */
 int image_owners_add(struct store_tx *tx, uint64_t row_id, const Pb__ImageOwner *owner,
 		     struct sw_error *err) SW_MUST_CHECK;
 

@@ -5,7 +5,6 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/control/operator/rights.h"
-#include "manager/store/features.h"
 #include "proto/container.h"
 #include "proto/image/removed_tag.h"
 #include "proto/image_name.h"
@@ -46,8 +45,6 @@ static void move_tag(struct store_tx *tx, const char *name, const char *digest, 
 	Pb__ImageTag *tag;
 
 	SW_ASSERT(!image_is_pinned(name) && *digest != 0);
-	if (!store_has_feature(store_tx_get_store(tx), FEATURE_IMAGE_TAGS))
-		return;
 	if (store_tx_get(tx, PB__KIND__KIND_IMAGE_TAG, id_of(name)) != NULL) {
 		tag = store_tx_edit(tx, PB__KIND__KIND_IMAGE_TAG, id_of(name));
 	} else {

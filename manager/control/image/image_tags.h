@@ -18,7 +18,7 @@ struct control;
 /** Returns the record of a full name, or NULL. */
 const Pb__ImageTag *image_tags_find(const struct store *store, const char *name);
 
-/** This and the next two take a full name. Before format 0.5, they do nothing. */
+/** This and the next two take a full name. */
 void image_tags_move_by_hand(struct store_tx *tx, const char *name, const char *digest);
 /** While a service is pinned by the tag, its removal stays on record (proto/image/removed_tag.h). */
 void image_tags_remove_by_hand(struct store_tx *tx, const char *name);

@@ -124,7 +124,6 @@ void ctl_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		.n_node_ids = n_nodes ?: 1, /* no node has the ID 0 */
 		.request = &summary_request(summary)->base,
 		.reply = msg_new(&pb__history_reply__descriptor),
-		.if_too_old = "keeps no history: its release is older than 0.3",
 		.on_reply = record_node_reply,
 		.on_complete = complete_reply,
 	};

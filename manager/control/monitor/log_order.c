@@ -3,8 +3,7 @@
 #include "proto/msg.h"
 
 enum {
-	QUEUE_MAX_BYTES = 32 << 10,    /* for each node */
-	UNSORTED_MAX_BYTES = 16 << 20, /* for all nodes */
+	QUEUE_MAX_BYTES = 32 << 10, /* for each node */
 	LINE_OVERHEAD_BYTES = 256,
 };
 
@@ -21,11 +20,6 @@ static uint64_t time_of(const Pb__LogLine *line)
 	return line->time_ms > 0 ? (uint64_t)line->time_ms : 0;
 }
 
-static bool is_collecting(const struct log_input *in)
-{
-	return in->is_unsorted && !in->is_caught_up;
-}
-
 /* Call this after each change to an input. */
 static void refile(struct log_order *o, struct log_input *in)
 {
@@ -33,7 +27,7 @@ static void refile(struct log_order *o, struct log_input *in)
 	const Pb__LogLine *head = ordered_map_next(&it);
 
 	o->n_awaited -= in->is_awaited;
-	in->is_awaited = !in->is_caught_up && (in->is_unsorted || head == NULL);
+	in->is_awaited = !in->is_caught_up && head == NULL;
 	o->n_awaited += in->is_awaited;
 	ordered_map_remove(&o->heads, in->head_key);
 	if (head == NULL)
@@ -42,15 +36,13 @@ static void refile(struct log_order *o, struct log_input *in)
 	ordered_map_set(&o->heads, in->head_key, in);
 }
 
-static Pb__LogLine *take_first_line(struct log_order *o, struct log_input *in)
+static Pb__LogLine *take_first_line(struct log_input *in)
 {
 	struct ordered_map_iter it = ordered_map_begin(&in->lines);
 	Pb__LogLine *line = ordered_map_next(&it);
 
 	ordered_map_remove(&in->lines, it.key);
 	in->n_bytes -= size_of(line);
-	if (in->is_unsorted)
-		o->n_unsorted_bytes -= size_of(line);
 	return line;
 }
 
@@ -76,21 +68,11 @@ void log_order_count(struct log_order *o, struct log_input *in, uint64_t n_lines
 		set_count(o, in, n_lines < (uint64_t)most ? (int64_t)n_lines : most);
 }
 
-bool log_order_push(struct log_order *o, struct log_input *in, const Pb__LogLine *line)
+void log_order_push(struct log_order *o, struct log_input *in, const Pb__LogLine *line)
 {
-	ordered_map_set(&in->lines,
-			ordered_map_pair_key(in->is_unsorted ? time_of(line) : 0, in->n_pushed++),
-			msg_clone(&line->base));
+	ordered_map_set(&in->lines, ordered_map_id_key(in->n_pushed++), msg_clone(&line->base));
 	in->n_bytes += size_of(line);
-	if (in->is_unsorted)
-		o->n_unsorted_bytes += size_of(line);
-	if (is_collecting(in) && o->tail >= 0 && ordered_map_count(&in->lines) > (uint64_t)o->tail)
-		msg_free(&take_first_line(o, in)->base);
 	refile(o, in);
-	if (!is_collecting(in) || o->n_unsorted_bytes <= UNSORTED_MAX_BYTES)
-		return true;
-	log_order_stop_awaiting(o, in);
-	return false;
 }
 
 void log_order_stop_awaiting(struct log_order *o, struct log_input *in)
@@ -98,7 +80,7 @@ void log_order_stop_awaiting(struct log_order *o, struct log_input *in)
 	int64_t n_queued = (int64_t)ordered_map_count(&in->lines);
 
 	/* A node that has failed must not shorten the others' share of the tail. */
-	if (is_collecting(in) || n_queued < in->n_past_lines)
+	if (n_queued < in->n_past_lines)
 		set_count(o, in, n_queued);
 	in->is_caught_up = true;
 	refile(o, in);
@@ -106,7 +88,7 @@ void log_order_stop_awaiting(struct log_order *o, struct log_input *in)
 
 bool log_input_is_full(const struct log_input *in)
 {
-	return !is_collecting(in) && in->n_bytes > QUEUE_MAX_BYTES;
+	return in->n_bytes > QUEUE_MAX_BYTES;
 }
 
 struct log_input *log_order_pop(struct log_order *o, Pb__LogLine **ret)
@@ -121,7 +103,7 @@ struct log_input *log_order_pop(struct log_order *o, Pb__LogLine **ret)
 		o->n_skipped = o->n_past_lines; /* whatever comes now is new */
 		return NULL;
 	}
-	*ret = take_first_line(o, in);
+	*ret = take_first_line(in);
 	refile(o, in);
 	if (o->tail >= 0 && o->n_past_lines - o->n_skipped > o->tail) {
 		o->n_skipped++;

@@ -8,10 +8,9 @@
 #include "base/ordered_map.h"
 #include "proto/control.pb-c.h"
 
-/** One node's lines. The caller sets the first two fields; the others are read-only. */
+/** One node's lines. The caller sets `node_id`; the other fields are read-only. */
 struct log_input {
 	uint64_t node_id;
-	bool is_unsorted; /* a node of release 0.2: its past lines are collected, and then sorted */
 	bool is_counted;
 	bool is_caught_up; /* no line waits for this node any more */
 	bool is_awaited;   /* the next line can't be released until this node sends something */
@@ -27,7 +26,6 @@ struct log_order {
 	int64_t tail;
 	struct ordered_map heads; /* (time of its first line, node ID) -> struct log_input */
 	size_t n_awaited;
-	size_t n_unsorted_bytes;
 	bool has_started;
 	int64_t n_past_lines; /* of all inputs; final once `has_started` is set */
 	int64_t n_skipped;
@@ -35,10 +33,10 @@ struct log_order {
 
 /** Makes later lines wait for this input. Inputs that are never awaited need no such call. */
 void log_order_await(struct log_order *o, struct log_input *in);
-/** Notes how many past lines a sorted input will send. Only the first call counts. */
+/** Notes how many past lines an input will send. Only the first call counts. */
 void log_order_count(struct log_order *o, struct log_input *in, uint64_t n_lines);
-/** Queues a copy. Returns false if an unsorted input has just become too large to sort. */
-bool log_order_push(struct log_order *o, struct log_input *in, const Pb__LogLine *line);
+/** Queues a copy. */
+void log_order_push(struct log_order *o, struct log_input *in, const Pb__LogLine *line);
 /** Call this when the input has sent its past lines, or never will. */
 void log_order_stop_awaiting(struct log_order *o, struct log_input *in);
 /** Whether the input's stream should be paused. Its queue is bounded only if that is done. */

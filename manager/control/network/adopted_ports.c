@@ -50,6 +50,6 @@ void adopted_ports_narrow_previous(struct control *c, struct store_tx *tx, Pb__S
 		return;
 	if (scope == NULL || !port_scope_apply(scope, s->prev_spec))
 		return;
-	ctl_normalize_ports(c->env.store, s->prev_spec);
+	ctl_normalize_ports(s->prev_spec);
 	s->prev_revision_id = ctl_new_revision(c, tx, s->id, s->prev_spec, /* parent */ NULL);
 }

@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/alloc/alloc.h"
-#include "manager/store/features.h"
 #include "proto/msg.h"
 #include "proto/network/ports.h"
 
@@ -87,16 +86,13 @@ int ctl_check_ports(const Pb__ServiceSpec *s, struct sw_error *err)
 	return check_ranges(s, err) ?: check_duplicates(s, err);
 }
 
-void ctl_normalize_ports(const struct store *store, Pb__ServiceSpec *spec)
+void ctl_normalize_ports(Pb__ServiceSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_ports; i++) {
 		spec->ports[i]->lane = 0;
 		spec->ports[i]->single_target &= spec->ports[i]->extra_ports > 0;
 	}
-	if (store_has_feature(store, FEATURE_PORT_RANGES))
-		ports_compact(&spec->ports, &spec->n_ports);
-	else
-		ports_expand(&spec->ports, &spec->n_ports);
+	ports_compact(&spec->ports, &spec->n_ports);
 }
 
 /* ---- the cluster's own ports ---- */

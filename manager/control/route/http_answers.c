@@ -110,7 +110,7 @@ static const char *cause_of_miss(const Pb__HttpReach *seen, uint32_t key)
 
 /* The nodes with a proxy, grouped by what they have seen of one route. */
 struct tally {
-	struct http_names reached, untried, too_old;
+	struct http_names reached, untried;
 	struct http_names missed[CAUSES_MAX];
 	const char *causes[CAUSES_MAX];
 };
@@ -131,11 +131,9 @@ static void tally_add(struct tally *tally, const struct entry *e, uint32_t key)
 	const Pb__HttpReach *seen = e->node->description->http_reach;
 	const char *name = e->listed->name;
 
-	if (seen == NULL)
-		http_names_add(&tally->too_old, name);
-	else if (has_reached(seen, key))
+	if (seen != NULL && has_reached(seen, key))
 		http_names_add(&tally->reached, name);
-	else if (cause_of_miss(seen, key) != NULL)
+	else if (seen != NULL && cause_of_miss(seen, key) != NULL)
 		tally_add_miss(tally, name, cause_of_miss(seen, key));
 	else
 		http_names_add(&tally->untried, name);
@@ -173,7 +171,6 @@ static void judge_address(const struct store *store, const struct entry *entries
 	for (size_t i = 0; i < CAUSES_MAX; i++)
 		add_dead_end(a, &tally.missed[i], "reaches no task: ", tally.causes[i]);
 	add_dead_end(a, &tally.untried, "has yet to reach a task", "");
-	add_dead_end(a, &tally.too_old, "is not checked: ", "that takes release 0.3");
 	list->pending |= tally.untried.n > 0;
 }
 

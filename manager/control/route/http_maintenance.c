@@ -2,8 +2,6 @@
 #include "manager/control/internal.h"
 
 #include "manager/http/maintenance.h"
-#include "proto/format_features.h"
-#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/route/http_maintenance.h"
 #include "proto/route/http_route.h"
@@ -21,10 +19,8 @@ static int check_page(const struct store *store, const Pb__Service *s,
 		      const Pb__HttpMaintenance *page, struct sw_error *err)
 {
 	const Pb__HttpSite *site = store_http_site(store, s->id);
-	uint32_t format = format_version_of_cluster(store_cluster(store));
 
-	if (format_require(format, FEATURE_MAINTENANCE, "the maintenance page", err) != 0 ||
-	    http_maintenance_check(page, err) != 0)
+	if (http_maintenance_check(page, err) != 0)
 		return err->code;
 	if (!has_forwarding_route(s, site))
 		return sw_fail(err, SW_EPRECOND,
