@@ -504,7 +504,7 @@ static int catch_up(struct sender *s, struct worker *w, bool *ret_all, struct sw
 
 	/* The commands wait for the slowest copy, or their results could be hours old at the freeze. */
 	if (rc == 0 && *ret_all && s->request->runs_commands) {
-		bool is_complete; /* a source of release 0.5 skips this stage, and the next one tells */
+		bool is_complete; /* if not, the next stage tells */
 
 		rc = prepare_for_backup(s, w, err)
 			     ?: await_others(w, PB__INSTANT_STAGE__STAGE_PREPARED, &is_complete,

@@ -134,10 +134,10 @@ static void add_problems(struct round *r, struct facts *f)
 
 static void add_reads(struct round *r, unsigned wanted, struct facts *f)
 {
-	if (wanted & FACT_FORMAT)
-		add_read(r, METHOD_ClusterGet, msg_new(&pb__empty__descriptor), &r->cluster, 0);
 	if (wanted & FACT_PROJECT)
 		add_read(r, METHOD_ProjectGet, make_project_request(f), &f->project, 0);
+	if (wanted & FACT_FORMAT)
+		add_read(r, METHOD_ClusterGet, msg_new(&pb__empty__descriptor), &r->cluster, 0);
 	for (size_t i = 0; i < SW_COUNT(named); i++)
 		if (wanted & named[i].fact)
 			add_named(r, i, f);
@@ -193,7 +193,7 @@ static int read_round(struct client *c, unsigned wanted, struct facts *f, struct
 	add_reads(&r, asked, f);
 	int rc = client_read_all(c, r.reads, r.n_reads, err);
 
-	/* That read comes first, because it explains why an old manager has refused a later one. */
+	/* An old format also explains why a manager has refused one of the later reads. */
 	if (r.cluster != NULL)
 		rc = format_check_for_client(format_version_of_cluster(r.cluster->cluster), err)
 			     ?: rc;

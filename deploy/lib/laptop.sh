@@ -3,11 +3,10 @@
 # shellcheck disable=SC2154 # run_dir and switch_ns are set by deploy/lab
 
 # issue_laptop_context FILE: asks each node in turn, because some may be down or may be workers.
-# "operator issue" is the name of "operator create" that every release knows.
 issue_laptop_context() {
 	local node problem="lab $LAB has no nodes"
 	for node in $(nodes); do
-		problem=$(ctl "$node" --context "" operator issue laptop -o "$1" 2>&1 </dev/null) && return
+		problem=$(ctl "$node" --context "" operator create laptop -o "$1" 2>&1 </dev/null) && return
 	done
 	die "no manager issued a context for the laptop: $problem"
 }

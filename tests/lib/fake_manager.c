@@ -270,7 +270,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 /*
  * Says which paths a build needs: those of an "answer BuildPaths" line, or else all of the first three
- * contexts. After "refuse BuildPaths MESSAGE", fails as an older builder does.
+ * contexts. After "refuse BuildPaths MESSAGE", fails with that message.
  */
 static void answer_paths_query(struct rpc_stream *s)
 {

@@ -35,6 +35,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "proto/format_version.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -352,6 +353,7 @@ static void start_manager(const char *transcript_name)
 	tx = store_tx_new(fixture.store, NOW_MS);
 	pb__cluster__init(cluster);
 	sw_id_parse("1clu000000000", &cluster->id);
+	cluster->format_version = newest_supported_format;
 	cluster->subnet_size = 24;
 	cluster->task_history_limit = 5;
 	cluster->node_cert_lifetime_ms = 90 * DAY_MS;

@@ -25,6 +25,7 @@
 #include "manager/store/constraint.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "tests/lib/assignments.h"
@@ -799,6 +800,7 @@ static void do_begin_case(char *args)
 	tx = begin_tx();
 	c = edit_or_create(tx, PB__KIND__KIND_CLUSTER, 1);
 	cluster_set_defaults(c);
+	c->format_version = newest_supported_format;
 	msg_text_edit(c, "address_pools: \"10.0.0.0/16\" subnet_size: 24 vxlan_port: 4789");
 	for (unsigned i = 1; i <= 3; i++) {
 		sw_autofree char *text =

@@ -23,6 +23,7 @@
 #include "manager/control/internal.h"
 #include "manager/internal.h"
 #include "manager/raft_id.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "tests/lib/mock.h"
 #include "tests/lib/msg_text.h"
@@ -400,8 +401,8 @@ static void do_add_cluster(char *args)
 		    "CLUSTER c name: default address_pools: \"10.0.0.0/8\" subnet_size: 24 "
 		    "task_history_limit: 5 heartbeat_ms: 1000 node_cert_lifetime_ms: %d ca_cert: "
 		    "\"%s\" "
-		    "ca_key: \"%s\"",
-		    2 * DAY_MS, fixture.ca_cert, fixture.ca_key);
+		    "ca_key: \"%s\" format_version: %u",
+		    2 * DAY_MS, fixture.ca_cert, fixture.ca_key, newest_supported_format);
 }
 
 static void do_add_node(char *args)

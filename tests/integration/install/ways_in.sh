@@ -228,7 +228,7 @@ has_new_format() { output_lacks NextFormatVersion ctl n1 cluster inspect; }
 
 SWARM_BIN=$old_release start_lab 1 1
 ip -n "swl-$LAB" link set lo up
-check "a context is issued" within 60 ctl n1 operator issue ann -o "$work_dir/ann.ctx"
+check "a context is issued" within 60 ctl n1 operator create ann -o "$work_dir/ann.ctx"
 check "the old client and its dashboard are set up" set_up_client old "$old_release"
 check "so are the new ones" set_up_client new "$new_release"
 for entry in "${lasting_stacks[@]}"; do
