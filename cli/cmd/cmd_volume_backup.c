@@ -338,7 +338,6 @@ static Pb__StackBackupsReply *list_for_table(const Pb__VolumeBackupsReply *r, bo
 		msg_add(&list->snapshots, &list->n_snapshots, s);
 	}
 	for (size_t i = 0; i < (replaces_group ? r->n_members : 1); i++) {
-		/* A leader of release 0.5 only names the members. */
 		bool is_described = replaces_group && i < r->n_data;
 		Pb__BackupItem *item = is_described ? msg_clone(&r->data[i]->base)
 						    : msg_new(&pb__backup_item__descriptor);

@@ -114,18 +114,6 @@ unsigned project_needs(const struct compose_result *stack, const struct project_
 
 /* ---- sending ---- */
 
-static void warn_about_old_format(const struct sending *s)
-{
-	for (size_t i = 0; i < s->n_sources; i++)
-		if (s->sources[i].type != SOURCE_MISSING)
-			reporter_warn(
-				s->out,
-				"%s is not sent, so each node mounts its own %s. Sending files "
-				"needs format version 0.2 "
-				"(swarmctl update --data-format-upgrade now)",
-				s->sources[i].shown_name, s->sources[i].path);
-}
-
 static void rewrite_mount(const struct sending *s, const struct source *source, Pb__Mount *m)
 {
 	const Pb__ProjectMount *deployed =
@@ -286,10 +274,11 @@ int project_send(struct client *c, struct reporter *out, const struct facts *fac
 	sources_find(s);
 	if ((rc = sources_choose_resets(s, err)) != 0)
 		return rc;
-	if (s->cluster->project == NULL) {
-		warn_about_old_format(s);
+	if (s->cluster->project == NULL && s->n_sources > 0)
+		return sw_fail(err, SW_ECORRUPT,
+			       "the manager's answer has no key for the project's files");
+	if (s->cluster->project == NULL)
 		return 0;
-	}
 	rc = send_sources(s, err);
 	if (rc == 0 && !is_viewer(s) && (s->n_sources > 0 || s->identity != NULL))
 		s->record = make_record(s);

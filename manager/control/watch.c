@@ -57,7 +57,7 @@ static bool is_kind_watched(const Pb__WatchRequest *r, Pb__Kind kind)
 	for (size_t i = 0; i < r->n_kinds; i++)
 		if (r->kinds[i] == kind)
 			return true;
-	/* A client of release 0.1 that asks for everything could not decode later kinds. */
+	/* The later kinds must be asked for by name. */
 	return r->n_kinds == 0 && kind <= PB__KIND__KIND_VOLUME_COPY;
 }
 

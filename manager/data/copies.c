@@ -211,7 +211,7 @@ static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 
 enum locality { LOCALITY_UNKNOWN, LOCALITY_ON_NODE, LOCALITY_NOT_ON_NODE };
 
-/* A node of release 0.3 does not say where. */
+/* The status of a task that release 0.3 started does not say where. */
 static bool has_volume_at(const struct sighting *s, const char *target)
 {
 	const Pb__TaskData *data = s->data;

@@ -118,7 +118,7 @@ def deploy_directory(directory, name):
     print(loaded["diagnostics"], end="")
     if "spec" not in loaded:
         sys.exit("the files have errors")
-    request = loaded.get("request", {"spec": loaded["spec"]})  # before release 0.5, the page made the request
+    request = loaded["request"]
     plan = call_for_reply(ws, 2, "StackApply", request | {"dry_run": True})
     for item in plan["plan"]:
         print(item["action"], item["object"], item.get("why", ""))

@@ -11,7 +11,7 @@
  *
  * A service writes a line every minute, and a route gets a request every ten seconds. A name that
  * contains "cart" has no past, and one that contains "young" has only the last six minutes. For one
- * that contains "store", History is refused as by an older release.
+ * that contains "store", History is refused.
  */
 #include "tests/page/fake_past.h"
 
@@ -160,7 +160,7 @@ static void handle_history(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 	(void)arg;
 	if (request->n_names != 1 || strstr(request->names[0], "store") != NULL) {
-		sw_fail(&err, SW_EUNSUPP, "this node has no method History");
+		sw_fail(&err, SW_EIO, "the history cannot be read");
 		rpc_stream_finish(s, &err);
 		return;
 	}
@@ -185,7 +185,6 @@ static int64_t first_entry_ms(int64_t since_ms, int64_t until_ms, int64_t tail, 
 				    : (since_ms + interval_ms - 1) / interval_ms * interval_ms;
 }
 
-/* Ignores a search, as an older manager does. */
 static void handle_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__LogsRequest *request = (const Pb__LogsRequest *)m;
@@ -204,7 +203,8 @@ static void handle_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		if (line.time_ms == ago(4 * HOUR))
 			msg_set_str(&text, "\033[31mcannot allocate memory\033[0m " MARKUP);
 		line.line = (ProtobufCBinaryData){strlen(text), (uint8_t *)text};
-		is_open = rpc_stream_send(s, &line.base);
+		if (strcasestr(text, request->search) != NULL)
+			is_open = rpc_stream_send(s, &line.base);
 	}
 	rpc_stream_finish(s, NULL);
 }

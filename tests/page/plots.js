@@ -176,13 +176,13 @@ async function testOtherSubjects(page) {
 		await screenshotAndCheckAccessibility(page, 'history-node');
 		await page.clickButton('Clear');
 	});
-	await step('an empty history and an older manager are each explained', async () => {
+	await step('an empty history and an error are each explained', async () => {
 		await page.clickService('shop_cart');
 		await page.waitForVisible('[role=status]', 'Nothing was recorded in this time.');
 		await page.clickService('shop_store');
-		await page.waitForVisible('[role=status]', 'keeps no history. Upgrade the cluster');
+		await page.waitForVisible('[role=status]', 'the history cannot be read');
 		assert.equal(await page.countElements('.chart'), 0);
-		await screenshotAndCheckAccessibility(page, 'history-old-manager');
+		await screenshotAndCheckAccessibility(page, 'history-error');
 	});
 	await step('a removed service is found by its name', async () => {
 		await page.fill('#search', 'shop_gone');

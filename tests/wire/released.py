@@ -13,8 +13,6 @@ import tempfile
 from pathlib import Path
 
 RELEASED = Path(__file__).resolve().with_suffix(".txt")
-# These types passed between two threads of one program, so nothing else can depend on them.
-NEVER_PUBLIC = ("enum FrameKind ", "enum SessionMethod ", "message Frame ")
 GLOBAL_OPTIONS = {"--context", "--help", "--run-dir"}
 
 
@@ -96,7 +94,7 @@ def is_accepted(bin_dir, line):
 
 def check(bin_dir):
     released = set(RELEASED.read_text().splitlines())
-    unlisted = {line for line in released - interfaces(bin_dir, RELEASED.parents[2]) if not line.startswith(NEVER_PUBLIC)}
+    unlisted = released - interfaces(bin_dir, RELEASED.parents[2])
     problems = [f"released, but gone: {line}" for line in sorted(unlisted) if not is_accepted(bin_dir, line)]
     problems += [f"this test wrongly accepts: {line}"
                  for line in ("command nonsense", "command node nonsense", "command node ls --nonsense")

@@ -263,9 +263,7 @@ export async function historyPane(pane, selection, signal) {
 			drawReply(shown);
 		} catch (error) {
 			chartBox.hidden = true;
-			setChildren(notices, error.code === 'SW_EUNSUPP'
-				? html('p', 'This manager runs a release that keeps no history. Upgrade the cluster to see plots.')
-				: errorElement(error));
+			setChildren(notices, errorElement(error));
 		}
 		chartBox.ariaBusy = false;
 	}

@@ -65,11 +65,7 @@ export const serviceLogSource = (label, ref, failedTaskIds) => ({
 		`swarmctl service logs${options}${search && ` -i --grep=${shellQuote(search)}`} ${shellQuote(ref)}`,
 	read: (request, onEntry, signal) =>
 		stream('ServiceLogs', { ...request, ref, merged: true, ignore_case: true }, reply => {
-			const text = base64ToText(reply.line);
-
-			// A manager with an older release ignores the search.
-			if (reply.notice || text.toLowerCase().includes(request.search.toLowerCase()))
-				onEntry({ ...reply, text, failed: failedTaskIds?.has(reply.task_id) });
+			onEntry({ ...reply, text: base64ToText(reply.line), failed: failedTaskIds?.has(reply.task_id) });
 		}, signal),
 });
 

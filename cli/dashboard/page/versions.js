@@ -78,13 +78,7 @@ function historyRows(generations, items, signal) {
 }
 
 async function fetchEntries(stack, signal) {
-	try {
-		return (await call('StackHistory', { stack }, signal)).items;
-	} catch (error) {
-		if (error.code !== 'SW_EUNSUPP') // a manager before release 0.6 has no entries
-			throw error;
-		return [];
-	}
+	return (await call('StackHistory', { stack }, signal)).items;
 }
 
 async function versionHistory(id, items, signal) {
