@@ -32,16 +32,16 @@ int client_get_format(struct client *c, uint32_t *ret, struct sw_error *err)
  * Nothing records which fields the releases before the oldest format lack, so they get no specs or
  * settings at all. The other calls stay open, because an upgrade needs some of them.
  */
+static const bool has_settings[METHOD_COUNT] = {
+	[METHOD_StackApply] = true,    [METHOD_StackRollback] = true,
+	[METHOD_ServiceCreate] = true, [METHOD_ServiceUpdate] = true,
+	[METHOD_ServiceRun] = true,    [METHOD_NodeBuild] = true,
+	[METHOD_OperatorIssue] = true, [METHOD_BackupTargetSet] = true,
+};
+
 static bool needs_supported_format(enum cli_method m, const ProtobufCMessage *request)
 {
-	static const bool has_settings[METHOD_COUNT] = {
-		[METHOD_StackApply] = true,    [METHOD_StackRollback] = true,
-		[METHOD_ServiceCreate] = true, [METHOD_ServiceUpdate] = true,
-		[METHOD_ServiceRun] = true,    [METHOD_NodeBuild] = true,
-		[METHOD_OperatorIssue] = true, [METHOD_BackupTargetSet] = true,
-	};
-
-	if (m != METHOD_ClusterUpdate)
+	if (request == NULL || request->descriptor != &pb__cluster_update_request__descriptor)
 		return has_settings[m];
 	/* The request has the format that the cluster is to have, and so may be the way out. */
 	return format_version_of_cluster(((const Pb__ClusterUpdateRequest *)request)->cluster) <

@@ -51,6 +51,13 @@ static const char *digest_of(const struct service_image *image)
 
 /* ---- one build ---- */
 
+static char *name_for_extra_args(const char *image)
+{
+	sw_autofree char *full_name = image_full_name(image);
+
+	return sw_asprintf("%s" IMAGE_EXTRA_ARGS_SUFFIX, full_name);
+}
+
 /* Copies the settings of a service's `build:` section into the request. */
 static void fill_request(struct build_request *request, const struct compose_build *section)
 {

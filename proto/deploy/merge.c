@@ -234,7 +234,7 @@ static void set_config_hash(const struct merge *m, const Pb__Service *old, Pb__S
 
 static bool must_recreate(const struct merge *m, const Pb__ServiceSpec *s)
 {
-	if (s->task->force_update != 0) /* restart_finished_by_replacement has asked for it */
+	if (s->task->force_update != 0) /* the caller has asked for it */
 		return true;
 	/* The new image does not exist yet, so a plan can't show it as a change of the spec. */
 	if (sw_strmap_has(&m->rebuilds, s->name))

@@ -40,8 +40,8 @@ static bool end_task(struct store_tx *tx, const Pb__Task *t, bool is_kill)
 	return n != NULL;
 }
 
-int job_action_apply(struct store_tx *tx, const Pb__Service *job, const Pb__TaskRequest *request,
-		     Pb__ServiceActionReply *reply, struct sw_error *err)
+void job_action_apply(struct store_tx *tx, const Pb__Service *job, const Pb__TaskRequest *request,
+		      Pb__ServiceActionReply *reply)
 {
 	const struct store *store = store_tx_get_store(tx);
 	bool is_kill = request->action == PB__TASK_ACTION__TASK_ACTION_KILL;
@@ -69,5 +69,4 @@ int job_action_apply(struct store_tx *tx, const Pb__Service *job, const Pb__Task
 			msg_add(&reply->tasks, &reply->n_tasks,
 				msg_clone(store_tx_get(tx, PB__KIND__KIND_TASK, t->id)));
 	}
-	return 0;
 }

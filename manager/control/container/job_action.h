@@ -9,5 +9,5 @@
  * running until it is started. Start runs a job without a schedule again. The reply gets the tasks
  * whose end the client should wait for.
  */
-int job_action_apply(struct store_tx *tx, const Pb__Service *job, const Pb__TaskRequest *request,
-		     Pb__ServiceActionReply *reply, struct sw_error *err) SW_MUST_CHECK;
+void job_action_apply(struct store_tx *tx, const Pb__Service *job, const Pb__TaskRequest *request,
+		      Pb__ServiceActionReply *reply);

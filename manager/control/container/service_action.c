@@ -81,8 +81,10 @@ int ctl_tx_for_service_action(struct control *c, struct store_tx *tx, const Prot
 	int rc = parse_request(r, &request, err) ?: ctl_find_service(c, r->ref, &s, err);
 
 	if (rc == 0 && service_is_job(s) && !s->one_off && r->task_id == 0 &&
-	    !task_action_uses_freezer(r->action))
-		return job_action_apply(tx, s, &request, reply, err);
+	    !task_action_uses_freezer(r->action)) {
+		job_action_apply(tx, s, &request, reply);
+		return 0;
+	}
 	if (rc != 0 || (rc = check_action(s, r->action, err)) != 0)
 		return rc;
 	sw_auto(ordered_map) struct ordered_map newest = store_newest_tasks(c->env.store, s);

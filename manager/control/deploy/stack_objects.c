@@ -198,7 +198,7 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool
 			       spec->name);
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	ctl_normalize_ports(copy);
-	ctl_warn_about_own_ports(copy, &d->reply->warnings, &d->reply->n_warnings);
+	ctl_warn_about_own_ports(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
 	database_ports_add_warnings(d->store, copy, &d->reply->warnings, &d->reply->n_warnings);
 	warn_about_idle_command(d, copy);
 	rc = ctl_resolve_names(d->tx, copy, err);
