@@ -45,7 +45,7 @@ static int check_node(const struct silent_nodes *silent, const Pb__NodeUsage *no
 		err, SW_EPRECOND,
 		"volume %s still has its files on node %s (%s). To delete them, run: swarmctl "
 		"volume rm %s",
-		volume, node->node, u->error, volume);
+		volume, node->node, *u->error != 0 ? u->error : "it gives no reason", volume);
 }
 
 static int set_aside(struct cli *cli, size_t index, void *arg, struct sw_error *err)

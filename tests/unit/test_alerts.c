@@ -377,7 +377,6 @@ int main(void)
 		TEST(a_fault_of_a_service_begins_and_ends_an_alert_within_a_minute),
 		TEST(an_alert_that_is_pushed_off_the_list_has_not_ended),
 		TEST(a_key_that_may_not_delete_is_listed_without_an_alert),
-		TEST(an_older_format_stores_no_alerts),
 		cmocka_unit_test(troubles_are_set_changed_and_ended),
 	};
 

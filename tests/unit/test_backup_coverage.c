@@ -454,6 +454,19 @@ static void remove_target(const char *name)
 	assert_int_equal(handle_request(w, ctl_tx_for_backup_target_remove, &ref, &reply), 0);
 }
 
+static void a_new_origin_outlasts_the_targets(void **state)
+{
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	(void)state;
+	expect_origin("0000000000001");
+	origin_store(tx, "0000000000001-abcde");
+	commit(w, tx);
+	store_tx_free(tx);
+	remove_target("far");
+	expect_origin("0000000000001-abcde");
+}
+
 /* ---- anonymous volumes and copies ---- */
 
 #define KEEPER(mounts)                                                                            \
@@ -525,7 +538,7 @@ int main(void)
 		TEST(a_restore_knows_its_scope_before_there_is_a_group),
 		TEST(a_volume_stays_its_stacks_own_after_down),
 		TEST(a_restore_on_another_node_does_not_strand_other_data),
-		TEST(a_new_origin_lasts_even_if_it_began_in_an_old_format),
+		TEST(a_new_origin_outlasts_the_targets),
 		TEST(an_older_group_takes_an_anonymous_volume_only_on_request),
 		TEST(a_copy_needs_all_writers_and_ends_with_a_rollback),
 	};

@@ -21,10 +21,13 @@ static struct world *new_cluster(unsigned n_full)
 		pb__node_spec__init(n->spec);
 		n->description = sw_new(Pb__NodeDescription);
 		pb__node_description__init(n->description);
-		if (i < n_full)
-			msg_text_edit(
-				n->description,
-				"troubles { fault: FAULT_DISK_FULL detail: \"the disk is full\" }");
+		if (i < n_full) {
+			Pb__NodeTrouble *t = msg_new(&pb__node_trouble__descriptor);
+
+			t->fault = PB__NODE_FAULT__FAULT_DISK_FULL;
+			msg_set_str(&t->detail, "the disk is full");
+			msg_add(&n->description->troubles, &n->description->n_troubles, t);
+		}
 		store_tx_create(tx, PB__KIND__KIND_NODE, n);
 	}
 	commit(w, tx);

@@ -389,7 +389,6 @@ int main(void)
 		TEST(test_a_hold_lasts_until_the_site_and_its_data_are_back),
 		TEST(test_an_operators_page_comes_first_and_stays),
 		TEST(test_no_replicas_are_no_maintenance),
-		TEST(test_an_earlier_format_gets_no_page),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -477,7 +477,8 @@ static void do_enroll(char *args)
 	sw_autofree char *token =
 		pki_token_format(fixture.ca_cert, transcript_next_word(&args), NULL);
 
-	run_command(do_call, "Issue token: %s csr: \"%s\" %s", token, fixture.csr, args);
+	run_command(do_call, "Issue token: %s csr: \"%s\" format_version: %u %s", token,
+		    fixture.csr, newest_supported_format, args);
 }
 
 static void report_on_done(void *arg, int rc, uint64_t index)

@@ -475,7 +475,6 @@ int main(void)
 		TEST(new_data_is_backed_up_soon_and_together),
 		TEST(a_groups_own_key_wins),
 		TEST(status_tells_of_a_backup_that_is_not_whole),
-		TEST(an_upgrade_skips_no_backup),
 		TEST(data_that_was_left_behind_is_no_part_of_the_project),
 		TEST(only_the_runs_of_the_schedule_count_as_scheduled),
 		TEST(a_run_gets_the_policies_of_the_other_volumes),

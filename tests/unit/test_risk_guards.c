@@ -399,7 +399,6 @@ int main(void)
 		GUARD_TEST(a_mark_says_nothing_about_the_data_that_its_mount_replaces),
 		GUARD_TEST(an_image_line_is_the_same_whatever_its_variables_give),
 		GUARD_TEST(a_line_that_loses_its_variable_is_another_line),
-		GUARD_TEST(an_older_format_stores_none_of_this),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -163,7 +163,6 @@ int main(void)
 		USER_TEST(most_deploys_ask_for_no_owners),
 		USER_TEST(an_older_client_is_not_held_for_what_it_cannot_answer),
 		USER_TEST(the_user_is_remembered_after_down),
-		USER_TEST(an_older_format_remembers_no_user),
 		USER_TEST(a_global_service_is_judged_on_its_nodes),
 	};
 

@@ -229,7 +229,6 @@ int main(void)
 		TEST(a_key_does_not_get_at_another_secret),
 		TEST(a_value_for_one_run_wins),
 		TEST(a_senseless_reference_is_refused),
-		TEST(a_cluster_with_older_nodes_stores_no_such_task),
 		TEST(a_client_before_release_0_5_can_not_strip_the_variables),
 	};
 

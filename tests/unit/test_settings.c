@@ -156,9 +156,11 @@ static void each_setting_can_be_changed(void **state)
 static void stopping_unanswered_is_stored(void **state)
 {
 	struct world *w = world_new();
+	sw_automsg Pb__Cluster *c = read_settings(w);
 
 	(void)state;
-	assert_int_equal(edit_settings(w, "stops_unanswered: true"), 0);
+	c->stops_unanswered = true;
+	assert_int_equal(write_settings(w, c), 0);
 	assert_true(store_cluster(w->store)->stops_unanswered);
 	world_free(w);
 }
