@@ -20,6 +20,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/trouble.h"
 #include "manager/control/internal.h"
 #include "manager/internal.h"
 #include "manager/raft_id.h"
@@ -770,8 +771,13 @@ static void begin_file(const char *file)
 
 static void end_file(void)
 {
+	struct sw_trouble troubles[SW_TROUBLES_MAX];
+
 	if (fixture.manager != NULL)
 		do_stop(NULL);
+	/* Troubles belong to the process, and would raise alerts in the next file. */
+	for (size_t n = sw_trouble_list(troubles); n > 0; n--)
+		sw_trouble_set(troubles[n - 1].phrase, NULL);
 	assert_int_equal(sw_remove_tree("state", NULL), 0);
 }
 
