@@ -2,7 +2,6 @@
 
 #include "base/trouble.h"
 #include "proto/msg.h"
-#include "proto/node/node_fault.h"
 
 _Static_assert((int)SW_EFFECT_NO_HTTP == (int)PB__NODE_FAULT__FAULT_NO_HTTP,
 	       "the enums must agree");

@@ -3,7 +3,7 @@
  * (runtime/builder) on threads, and reports progress.
  *
  * The build's threads reach the event loop and the caller through proto/rpc/blocking.h. Once they
- * know which files they need, they lend the stream to the receiver. A client from before release 0.4
+ * know which files they need, they lend the stream to the receiver. A call without a query for paths
  * sends all its files first. A call with a BuildCheck gets a forecast, and changes no image.
  */
 #include "agent/image/foreign.h"

@@ -545,8 +545,8 @@ int client_check_host_is_certain(const struct client *c, enum cli_method m, stru
 	return 0;
 }
 
-int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMessage *request,
-			  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
+static int prepare_call(struct client *c, enum cli_method m, const ProtobufCMessage *request,
+			struct sw_error *err)
 {
 	bool to_manager = m < MANAGER_METHOD_COUNT;
 	int rc = client_check_host_is_certain(c, m, err);
@@ -555,9 +555,20 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 		rc = to_manager ? connect_manager(c, err) : connect_agent(c, err);
 	if (rc == 0 && to_manager)
 		rc = client_check_format(c, m, request, err);
-	return rc != 0 ? rc
-		       : client_run_call(c, to_manager ? c->manager_channel : c->agent_channel, m,
-					 request, ops, arg, err);
+	return rc;
+}
+
+static int run_call(struct client *c, enum cli_method m, const ProtobufCMessage *request,
+		    const struct client_stream_ops *ops, void *arg, struct sw_error *err)
+{
+	return client_run_call(c, m < MANAGER_METHOD_COUNT ? c->manager_channel : c->agent_channel,
+			       m, request, ops, arg, err);
+}
+
+int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMessage *request,
+			  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
+{
+	return prepare_call(c, m, request, err) ?: run_call(c, m, request, ops, arg, err);
 }
 
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
@@ -574,12 +585,14 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 									 : CALL_TIMEOUT_MS};
 	ProtobufCMessage *reply = NULL;
 	struct retry retry = {0};
-	int rc;
+	int rc = prepare_call(c, m, request, err);
 
+	if (rc != 0)
+		return rc;
 	do {
 		msg_free(reply);
 		reply = NULL;
-		rc = client_call_streaming(c, m, request, &ops, &reply, err);
+		rc = run_call(c, m, request, &ops, &reply, err);
 	} while (rc != 0 && client_prepare_retry(c, m, &retry, err));
 	if (rc == 0 && reply == NULL)
 		rc = sw_fail(err, SW_EINTERNAL, "%s: empty reply", cli_methods[m].path);

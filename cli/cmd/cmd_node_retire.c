@@ -12,7 +12,6 @@
 #include "cli/ssh/remote.h"
 #include "proto/data/volume_group.h"
 #include "proto/local.pb-c.h"
-#include "proto/local_data.h"
 #include "proto/msg.h"
 
 #include <stdio.h>

@@ -5,7 +5,6 @@
 #include "base/str.h"
 #include "cli/deploy/risk_terms.h"
 #include "cli/output/plan.h"
-#include "proto/deploy/plan.h"
 #include "proto/msg.h"
 
 void deploy_fini(struct deploy *d)

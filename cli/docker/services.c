@@ -11,7 +11,6 @@
 #include "cli/docker/find.h"
 #include "cli/docker/platforms.h"
 #include "cli/output/output.h"
-#include "proto/container/secret_env.h"
 #include "proto/enum_names.h"
 #include "proto/task_state.h"
 

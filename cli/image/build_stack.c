@@ -1,6 +1,5 @@
 #include "cli/image/build_stack.h"
 
-#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
@@ -12,7 +11,6 @@
 #include "proto/image/image_owner.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
-#include "proto/node/node_fault.h"
 
 #include <stdio.h>
 

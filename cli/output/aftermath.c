@@ -8,7 +8,6 @@
 #include "proto/condition/problems.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
-#include "proto/network/ports.h"
 
 enum { WARNINGS_MAX = 10, WARNING_MAX_BYTES = 8192 };
 

@@ -12,7 +12,6 @@
 #include "proto/data/project_mount.h"
 #include "proto/node/node_fault.h"
 #include "proto/task_state.h"
-#include "proto/volume_name.h"
 
 enum { MEMBERS_MAX = 64 };
 

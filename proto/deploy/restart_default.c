@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "base/ordered_map.h"
 #include "proto/msg.h"
-#include "proto/service_state.h"
 #include "proto/stack_index.h"
 #include "proto/task_state.h"
 

@@ -104,7 +104,7 @@ static const char *deploy(const char *text)
 	return sw_buf_str(&said);
 }
 
-static void start_tasks(bool has_anonymous_volumes)
+static void report_tasks(bool has_anonymous_volumes, bool says_where)
 {
 	Pb__TaskData data = PB__TASK_DATA__INIT;
 	struct store_iter it = {0};
@@ -113,7 +113,7 @@ static void start_tasks(bool has_anonymous_volumes)
 	run_until_idle(w);
 	data.has_anonymous_volumes = has_anonymous_volumes;
 	data.anonymous_targets = (char *[]){"/lib/pg/data"};
-	data.n_anonymous_targets = has_anonymous_volumes;
+	data.n_anonymous_targets = has_anonymous_volumes && says_where;
 	tx = store_tx_new(w->store, w->now_ms);
 	for (const struct store_object *o;
 	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
@@ -128,6 +128,11 @@ static void start_tasks(bool has_anonymous_volumes)
 	commit(w, tx);
 	store_tx_free(tx);
 	run_until_idle(w);
+}
+
+static void start_tasks(bool has_anonymous_volumes)
+{
+	report_tasks(has_anonymous_volumes, /* says_where */ true);
 }
 
 static void add_alert(void *arg, const struct volume_alert *alert)
@@ -479,7 +484,7 @@ static void an_older_group_takes_an_anonymous_volume_only_on_request(void **stat
 {
 	(void)state;
 	deploy(KEEPER(VOLUME("a")) BACKUP("a", "@daily"));
-	start_tasks(true);
+	report_tasks(true, /* says_where */ false); /* this leaves the record of release 0.3 */
 	start_tasks(true);
 	assert_int_equal(only_group()->n_members, 1);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_VOLUME_COPY), 2);

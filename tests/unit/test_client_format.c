@@ -13,6 +13,7 @@
 #include "tests/lib/msg_text.h"
 
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 
 #include <cmocka.h>
@@ -58,6 +59,7 @@ static void only_a_new_field_makes_the_client_ask_for_the_format(void **state)
 static int set_up(void **state)
 {
 	(void)state;
+	signal(SIGPIPE, SIG_IGN); /* the client hangs up on its probe of the socket */
 	manager = fake_manager_start(mkdtemp(dir));
 	return client_new(&(struct client_options){.run_dir = dir, .context = ""}, &client, &error);
 }

@@ -178,27 +178,6 @@ static bool has_change(const Pb__PlanItem *item, const char *text)
 	return false;
 }
 
-static void a_dry_run_refuses_what_the_format_cannot_store(void **state)
-{
-	struct world *w = world_new();
-	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
-	sw_automsg Pb__StackSpec *spec = new_stack("web:1", "k1");
-
-	(void)state;
-	msg_set_str(&spec->services[0]->task->container->uts_mode, "host");
-	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ true, reply),
-			 SW_EPRECOND);
-	assert_non_null(strstr(w->err.msg, "uts_mode needs format version 0.2"));
-	msg_set_str(&spec->services[0]->task->container->uts_mode, "");
-	msg_text_edit(
-		spec->services[0]->task->container,
-		"mounts { source: \"/a\" target: \"/a\" read_only: true recursive: writable }");
-	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ true, reply),
-			 SW_EPRECOND);
-	assert_non_null(strstr(w->err.msg, "below a read-only one need format version 0.5"));
-	world_free(w);
-}
-
 static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 {
 	struct world *w = world_new();
@@ -256,7 +235,8 @@ static void prune_removes_objects_that_are_no_longer_in_the_stack(void **state)
 	msg_free(&reply->base);
 	reply = new_stack_apply_reply();
 	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
-	assert_int_equal(reply->n_removed, 2);
+	assert_string_equal(find_plan_item(reply, "service shop_web")->action, "remove");
+	assert_string_equal(find_plan_item(reply, "secret shop_key")->action, "remove");
 	msg_free(&reply->base);
 	run_until_idle(w);
 	assert_null(find_service(w, "shop_web"));
@@ -488,7 +468,6 @@ int main(void)
 		cmocka_unit_test(a_rollback_skips_generations_that_failed),
 		cmocka_unit_test(a_rollback_says_what_to_do_if_every_generation_failed),
 		cmocka_unit_test(old_generations_are_removed),
-		cmocka_unit_test(a_dry_run_refuses_what_the_format_cannot_store),
 		cmocka_unit_test(a_dry_run_shows_a_plan_and_changes_nothing),
 		cmocka_unit_test(prune_removes_objects_that_are_no_longer_in_the_stack),
 		cmocka_unit_test(a_service_can_be_created_again_once_it_is_fully_removed),

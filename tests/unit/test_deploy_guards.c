@@ -158,7 +158,7 @@ static void deploys_of_different_services_both_succeed(void **state)
 		deploy(begin(), options[i], WEB("v1") DB("v0"));
 		deploy(slow, UP("") "unselected: shop_web",
 		       i == 0 ? API("v1") DB("v0") : API("v2") DB("v0"));
-		assert_reply_has("updated: \"service shop_api\"");
+		assert_reply_has("object: \"service shop_api\" action: \"update\"");
 		assert_string_equal(task_of_web()->container->image, "v1");
 	}
 }

@@ -288,6 +288,8 @@ static void a_docker_run_request_becomes_a_service_pinned_to_this_node(void **st
 				 json, &(struct docker_create_context){"w", image, 1, warnings},
 				 &spec, &err),
 			 0);
+	assert_non_null(strstr(spec->task->standalone->written, "vol:/v:ro"));
+	msg_set_str(&spec->task->standalone->written, "");
 	assert_message(spec,
 		       "name: 'w' replicas: 1 endpoint_mode: ENDPOINT_DNSRR ports { "
 		       "protocol: UDP target: 53 mode: PUBLISH_HOST } "

@@ -527,7 +527,8 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 	assert_string_equal(description->engine_labels[0]->key, "a");
 	assert_string_equal(description->privileges[0], "pid-host");
 	assert_string_equal(description->resources->generic[0]->kind, "gpu");
-	assert_non_null(strstr(description->problem, "/none"));
+	assert_int_equal(description->troubles[0]->fault, PB__NODE_FAULT__FAULT_NO_TASKS);
+	assert_non_null(strstr(description->troubles[0]->detail, "/none"));
 	assert_int_equal(description->peer_port, 99);
 	assert_int_equal(description->resources->nano_cpus, host_total_nano_cpus() - 500000000);
 	assert_int_equal(description->resources->memory, host_total_memory_bytes() - (1 << 20));
