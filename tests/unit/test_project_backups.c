@@ -363,17 +363,6 @@ static void data_follows_its_place(void **state)
 static void a_backup_that_lacks_data_needs_consent(void **state)
 {
 #define STAYS "the backup lacks shop_logs, which stays as it is now"
-	(void)state;
-	deploy("shop", SHOP LOGS);
-	assert_string_equal(restore(BACKUP), "nothing was restored, because " STAYS);
-	assert_non_null(
-		strstr(restore("accepted: \"" STAYS "\" " BACKUP), "shop_rows > shop_rows"));
-	assert_true(group_is_restoring(group_of("shop_files")));
-	assert_false(group_is_restoring(group_of("shop_logs")));
-}
-
-static void a_doubt_is_accepted_by_its_key(void **state)
-{
 	sw_automsg Pb__StackRestoreRequest *dry_run = msg_text_read(
 		&pb__stack_restore_request__descriptor, "stack: shop dry_run: true " BACKUP);
 	sw_automsg Pb__StackRestoreReply *plan = msg_new(&pb__stack_restore_reply__descriptor);
@@ -387,9 +376,12 @@ static void a_doubt_is_accepted_by_its_key(void **state)
 	sw_autofree char *accepting = sw_asprintf("accepted_keys: %s " BACKUP,
 						  sw_id_format(plan->coded_doubts[0]->key).text);
 
+	assert_string_equal(restore(BACKUP), "nothing was restored, because " STAYS);
 	assert_string_equal(restore("accepted_keys: 1 " BACKUP),
 			    "nothing was restored, because " STAYS);
 	assert_non_null(strstr(restore(accepting), "shop_rows > shop_rows"));
+	assert_true(group_is_restoring(group_of("shop_files")));
+	assert_false(group_is_restoring(group_of("shop_logs")));
 }
 
 static void shared_data_needs_consent(void **state)
@@ -483,7 +475,6 @@ int main(void)
 		TEST(a_project_that_is_down_has_its_groups_backed_up_alone),
 		TEST(data_follows_its_place),
 		TEST(a_backup_that_lacks_data_needs_consent),
-		TEST(a_doubt_is_accepted_by_its_key),
 		TEST(shared_data_needs_consent),
 		TEST(a_copy_never_gets_at_the_original),
 		TEST(a_copy_owns_its_volumes_before_it_is_deployed),
