@@ -369,23 +369,22 @@ static const struct widening {
 /* Says yes if the deploy ends a backup or a standby. */
 static int deploy_as(struct world *w, enum rpc_role role, struct deploy d)
 {
-	int rc = deploy_web(w, role, d.edit, d.rest_of_stack);
-
-	if (rc == 0 || strstr(w->err.msg, "add --yes") == NULL)
-		return rc;
-	sw_autofree char *request =
-		sw_asprintf("prune: true spec { name: shop services { %s } %s }",
-			    web_with(d.edit, ""), d.rest_of_stack);
+	sw_autofree char *request = sw_asprintf(
+		"prune: true knows_project_standby: true spec { name: shop services { %s } %s }",
+		web_with(d.edit, ""), d.rest_of_stack);
 	sw_auto(sw_buf) struct sw_buf keys = SW_BUF_INIT(4096);
+	int rc = call_as(w, role, "StackApply", "%s risk_terms { takes_backups: true }", request);
 
-	MUST(w, role, "StackApply", "%s risk_terms {}", request);
+	if (rc != 0 || strstr(last_reply, "risks {") == NULL)
+		return rc;
 	sw_automsg Pb__StackApplyReply *held =
 		msg_text_read(&pb__stack_apply_reply__descriptor, last_reply);
 
 	for (size_t i = 0; i < held->risk_report->n_risks; i++)
 		sw_buf_addf(&keys, "accepted: %s ",
 			    sw_id_format(held->risk_report->risks[i]->key).text);
-	return call_as(w, role, "StackApply", "%s risk_terms { %s }", request, sw_buf_str(&keys));
+	return call_as(w, role, "StackApply", "%s risk_terms { takes_backups: true %s }", request,
+		       sw_buf_str(&keys));
 }
 
 static void take_down(struct world *w, enum rpc_role role)
@@ -412,11 +411,11 @@ static void forget_limits(struct world *w)
 
 static void try_widening(const struct widening *c, bool is_from_0_4, bool is_down)
 {
-	bool needs_0_6 =
+	bool has_project_standby =
 		strstr(c->given.rest_of_stack, "is_default: true standby_every_ms") != NULL;
 
 	/* The deploy that gives a project x-swarm-standby also records its limits. */
-	if (needs_0_6 && is_from_0_4)
+	if (has_project_standby && is_from_0_4)
 		return;
 	struct world *w = world_with_shop();
 
