@@ -274,8 +274,11 @@ int main(int argc, char **argv)
 				  .list_managers = list_managers,
 				  .self_node_id = 1,
 				  .loop = uv_default_loop()};
-	struct rpc_method_table tables[] = {
-		{control_methods}, {fake_agent_methods}, {fake_past_methods}, {0}};
+	struct rpc_method_table tables[] = {{control_methods},
+					    {control_project_methods},
+					    {fake_agent_methods},
+					    {fake_past_methods},
+					    {0}};
 	struct store_watcher watcher = {.on_change = store_on_change};
 	struct rpc_server *server;
 	struct sw_timer tick;
@@ -297,7 +300,7 @@ int main(int argc, char **argv)
 	cluster.n_managers = MIN(cluster.n_nodes, N_MANAGERS);
 	create_cluster();
 	leader_begin_term(cluster.leader, sw_mono_ms());
-	tables[0].arg = control_new(&env);
+	tables[0].arg = tables[1].arg = control_new(&env);
 	server = rpc_server_new(env.loop, &(struct rpc_server_options){.tables = tables});
 	SW_ASSERT(rpc_server_listen_unix(server, argv[1], 0600, &err) == 0);
 	sw_timer_init(&tick, env.loop, NULL, cluster_on_tick);
