@@ -640,6 +640,12 @@ static void create_components(struct manager *m)
 	});
 }
 
+static int admit_call(void *arg, const struct rpc_stream *s, const struct rpc_method *method,
+		      struct sw_error *err)
+{
+	return control_admit_client(((struct manager *)arg)->control, s, method, err);
+}
+
 static int open_server(struct manager *m, struct sw_error *err)
 {
 	const struct rpc_method_table tables[] = {
@@ -666,6 +672,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 		.limits_workers = true,
 		.leader_channel = links_leader_channel,
 		.divert = outage_divert_call,
+		.admit_call = admit_call,
 		.admit_peer = admit_caller,
 		.observer = &audit_observer,
 		.observer_arg = &m->audit,

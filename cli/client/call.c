@@ -2,9 +2,12 @@
 #include "base/buf.h"
 #include "cli/client/internal.h"
 #include "cli/client/warning.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
+#include "proto/operator/client_release.h"
 
 #include <signal.h>
+#include <stdatomic.h>
 
 enum { SLOW_CALL_THRESHOLD_MS = 2000, QUORUM_QUERY_TIMEOUT_MS = 1000 };
 enum { SEND_HIGH_WATER_BYTES = 256 * 1024 }; /* half of the send queue's limit */
@@ -15,11 +18,20 @@ static void close_handle(void *h)
 		uv_close(h, NULL);
 }
 
+static void warn_if_outdated(uint32_t server_release)
+{
+	static atomic_flag has_warned = ATOMIC_FLAG_INIT; /* a command may have several clients */
+
+	if (server_release > newest_supported_format && !atomic_flag_test_and_set(&has_warned))
+		cli_warn(CLIENT_OUTDATED_WARNING, format_version_text(newest_supported_format).text,
+			 format_version_text(server_release).text);
+}
+
 static void client_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct client *c = arg;
 
-	(void)s;
+	warn_if_outdated(rpc_stream_peer_release(s));
 	link_watch_update(c);
 	if (!c->canceled && c->ops->on_message != NULL)
 		c->ops->on_message(m, c->arg);

@@ -45,6 +45,9 @@ struct control_env {
 };
 
 struct control *control_new(const struct control_env *env);
+/** For rpc_server_options.admit_call: refuses a client that is too old (operator/clients.h). */
+int control_admit_client(struct control *c, const struct rpc_stream *s,
+			 const struct rpc_method *method, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Says why nothing can be committed, or "" once that is over. Meanwhile writes are refused with that
  * reason, and the callers of those under way are told.

@@ -17,6 +17,9 @@ struct control {
 	const struct rights *writer; /* the caller whose transaction is being built, or NULL */
 	uint64_t
 		write_arrival; /* that write's number in the order of deploys (overtaking.h), or 0 */
+	uint32_t write_release; /* that caller's release (operator/clients.h), or 0 */
+	bool is_recording_client;
+	uint64_t next_client_record_ms;
 	struct store_watcher store_watcher;
 	struct sw_refcount refcount;             /* delays freeing this struct */
 	struct sw_deferred deferred_write_retry; /* retries the waiting writes */

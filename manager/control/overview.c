@@ -6,8 +6,10 @@
  */
 #include "manager/overview/overview.h"
 #include "base/account.h"
+#include "base/str.h"
 #include "manager/control/internal.h"
 #include "manager/control/operator/rights.h"
+#include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 
@@ -24,6 +26,7 @@ struct reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	struct overview *overview;
+	char *current_key; /* see overview_context */
 	/* A complete copy of the last summary, even if only its changes were sent. */
 	Pb__OverviewReply *last_summary;
 	/*
@@ -42,6 +45,7 @@ static void reader_on_closed(struct sw_refcount *refcount)
 {
 	struct reader *r = container_of(refcount, struct reader, refcount);
 
+	free(r->current_key);
 	msg_free((ProtobufCMessage *)r->last_summary);
 	msg_free((ProtobufCMessage *)r->leader_reply);
 	free(r);
@@ -139,9 +143,9 @@ static void reader_on_timer(struct sw_timer *t)
 	struct reader *r = container_of(t, struct reader, timer);
 	const struct proposer *proposer = &r->control->env.proposer;
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
-	const struct overview_context context = {proposer->wall_ms(proposer->arg), managers,
-						 reader_list_managers(r, managers),
-						 leader_get_scheduler(r->control->env.leader)};
+	const struct overview_context context = {
+		proposer->wall_ms(proposer->arg), managers, reader_list_managers(r, managers),
+		leader_get_scheduler(r->control->env.leader), .current_key = r->current_key};
 	Pb__OverviewReply *summary;
 
 	if (rpc_stream_queued_bytes(r->stream) > 0) {
@@ -201,6 +205,8 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	r->stream = s;
 	r->account = sw_current_account;
 	r->send_once = request->once;
+	if (rpc_stream_peer_release(s) >= newest_supported_format)
+		r->current_key = sw_strdup(rpc_stream_peer(s)->name);
 	r->overview = overview_new(c->env.store, request);
 	sw_list_append(&c->overview_streams, &r->link);
 	rpc_stream_set_ops(s, &ops, r);

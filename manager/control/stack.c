@@ -18,7 +18,6 @@
 #include "manager/control/data/take_over.h"
 #include "manager/control/deploy/compose_checks.h"
 #include "manager/control/deploy/compose_labels.h"
-#include "manager/control/deploy/old_clients.h"
 #include "manager/control/deploy/overtaking.h"
 #include "manager/control/deploy/redeploy.h"
 #include "manager/control/deploy/stack_checks.h"
@@ -26,6 +25,7 @@
 #include "manager/control/deploy/stack_objects.h"
 #include "manager/control/deploy/way_back.h"
 #include "manager/control/image/image_tags.h"
+#include "manager/control/operator/clients.h"
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/control/plan.h"
 #include "manager/control/route/route_warnings.h"
@@ -360,9 +360,8 @@ static int deploy(struct control *c, struct store_tx *tx, const Pb__StackApplyRe
 	if (is_release)
 		way_back_keep_protections(tx, request.spec, /* keep_before_ms */ 0, reply);
 	else
-		rc = old_client_complete_deploy(c->env.store, &request, err);
-	if (rc == 0 && !is_release)
-		old_client_keep_backup_before_deploy(c->env.store, &request, reply);
+		rc = client_check_deploy(c->env.store, format_requirements, c->write_release, r,
+					 reply, err);
 	if (rc == 0)
 		rc = apply_or_plan(c, tx, &request, /* target */ NULL, is_release, reply, err);
 	free_spec_with_secrets(request.spec);

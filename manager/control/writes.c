@@ -42,6 +42,7 @@ struct write_op {
 	char *actor;       /* the caller's name, recorded in events */
 	bool is_from_node; /* what a node reports is the cluster's own doing, and has no actor */
 	enum rpc_role role;
+	uint32_t release; /* the caller's */
 	uint64_t arrival; /* its number in the order of deploys, unless it has a turn */
 	char *stack; /* the one that it deploys or removes, as of the last attempt; may be NULL */
 	unsigned n_attempts;
@@ -194,10 +195,11 @@ static void op_attempt(struct write_op *op)
 	op->reply = msg_new(op->write_method->method->reply_type);
 	rc = ctl_check_disk_space(c->env.store, op->write_method->method, &err);
 	c->write_arrival = op->arrival;
+	c->write_release = op->release;
 	if (rc == 0)
 		rc = ctl_build_write(c, &rights, op->write_method, tx, op->request, op->reply,
 				     &err);
-	c->write_arrival = 0;
+	c->write_arrival = c->write_release = 0;
 	if (*c->outage != 0 && (rc == SW_EUNAVAIL || (rc == 0 && !store_tx_is_empty(tx))))
 		rc = fail_with_outage(c, &err);
 	is_exclusive = rc == 0 && ctl_write_is_exclusive(tx);
@@ -248,6 +250,7 @@ void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMes
 	op->stream = s;
 	op->write_method = w;
 	op->role = rpc_stream_peer(s)->role;
+	op->release = rpc_stream_peer_release(s);
 	op->is_from_node = rpc_stream_peer(s)->node_id != 0;
 	op->arrival = overtaking_note_arrival(c);
 	op->request = msg_clone(request);

@@ -25,6 +25,7 @@ struct overview_context {
 	/* The leader's own troubles. If this is NULL, they are taken from the stored alerts. */
 	const struct sw_trouble *troubles;
 	size_t n_troubles;
+	const char *current_key; /* the key that asks, unless its client is outdated; may be NULL */
 };
 
 /**

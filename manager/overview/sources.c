@@ -33,6 +33,7 @@ static void (*const sources[])(struct survey *) = {
 	survey_node_troubles,
 	survey_webhooks,
 	survey_newer_images,
+	survey_outdated_clients,
 };
 
 /* ---- the list ---- */

@@ -68,3 +68,4 @@ void survey_leader_troubles(struct survey *sv);
 void survey_node_troubles(struct survey *sv);
 void survey_webhooks(struct survey *sv);
 void survey_newer_images(struct survey *sv);
+void survey_outdated_clients(struct survey *sv);

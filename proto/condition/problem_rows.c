@@ -556,6 +556,15 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .next_step = "swarmctl update --webhook-test",
 		 .cause = "The posts to a webhook fail. The leader keeps trying.",
 		 .remedy = "Correct its URL, or remove it."},
+	[PROBLEM_OUTDATED_CLIENT] =
+		{"outdated-client", ABOUT_CLUSTER, SEVERITY(NOTICE), KEY_BY_TITLE,
+		 .title = "An outdated swarmctl uses this cluster", .next_step = "",
+		 .cause = "A key was last used by a swarmctl that is older than the cluster. Only "
+			  "that "
+			  "of the previous release works. This raises no alert.",
+		 .remedy =
+			 "Get the cluster's own swarmctl where the key is used, or remove the key.",
+		 .is_remark = true, .raises_no_alert = true},
 	[PROBLEM_ENTRY_PAUSED] = {"entry-paused", ABOUT_CLUSTER, SEVERITY(NODE), KEY_BY_TITLE,
 				  .title = "The entry hook is paused",
 				  .next_step = "swarmctl update --entry-pause off",

@@ -606,8 +606,19 @@ void rpc_channel_close_with(struct rpc_channel *c, const struct sw_error *reason
 
 /* ---- Calls ---- */
 
+static struct rpc_peer *copy_peer(const struct rpc_peer *p)
+{
+	enum { NAME_SIZE = 65 }; /* as in struct conn */
+	struct rpc_peer *copy = sw_alloc(sizeof *copy + NAME_SIZE);
+
+	*copy = *p;
+	snprintf((char *)(copy + 1), NAME_SIZE, "%s", p->name);
+	copy->name = (const char *)(copy + 1);
+	return copy;
+}
+
 struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_method *m,
-				      uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
+				      uint64_t timeout_ms, const struct rpc_stream *forwarded,
 				      const struct rpc_stream_ops *ops, void *arg)
 {
 	struct rpc_stream *s = stream_new(&c->reactor, c->options.max_message_bytes);
@@ -616,7 +627,10 @@ struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_me
 	s->channel = c;
 	s->fail_fast = c->options.fail_fast;
 	s->method = m;
-	s->on_behalf_of = on_behalf_of;
+	if (forwarded != NULL) {
+		s->on_behalf_of = copy_peer(rpc_stream_peer(forwarded));
+		s->caller_release = forwarded->peer_release;
+	}
 	s->ops = ops;
 	s->arg = arg;
 	stream_open_account(s, m);

@@ -302,17 +302,6 @@ static const struct rpc_stream_ops upstream_ops = {
 	.on_end = upstream_on_end,
 };
 
-static struct rpc_peer *copy_peer(const struct rpc_peer *p)
-{
-	enum { NAME_SIZE = 65 }; /* as in struct conn */
-	struct rpc_peer *copy = sw_alloc(sizeof *copy + NAME_SIZE);
-
-	*copy = *p;
-	snprintf((char *)(copy + 1), NAME_SIZE, "%s", p->name);
-	copy->name = (const char *)(copy + 1);
-	return copy;
-}
-
 static void start_upstream_call(struct forwarded_call *f, struct rpc_channel *to)
 {
 	struct rpc_stream *s = f->caller_stream;
@@ -321,8 +310,7 @@ static void start_upstream_call(struct forwarded_call *f, struct rpc_channel *to
 	if (s->deadline_ms != 0)
 		timeout_ms = s->deadline_ms > now ? s->deadline_ms - now : 1;
 	f->upstream_channel = to;
-	f->upstream_stream = channel_start_call(to, s->method, timeout_ms,
-						copy_peer(rpc_stream_peer(s)), &upstream_ops, f);
+	f->upstream_stream = channel_start_call(to, s->method, timeout_ms, s, &upstream_ops, f);
 	f->upstream_stream->on_raw_message = upstream_on_raw_message;
 	f->upstream_stream->fail_fast = true;
 	if (f->request != NULL)

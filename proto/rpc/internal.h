@@ -323,10 +323,12 @@ struct rpc_stream {
 	struct sw_strmap headers;
 	char *path, *grpc_message, *content_type;
 	bool is_post;
-	int http_status;     /* 0 until received */
-	int grpc_status;     /* -1 until received */
-	int swarm_code;      /* our own error code, from the swarm-code trailer */
-	uint64_t timeout_ms; /* from grpc-timeout */
+	int http_status;         /* 0 until received */
+	int grpc_status;         /* -1 until received */
+	int swarm_code;          /* our own error code, from the swarm-code trailer */
+	uint64_t timeout_ms;     /* from grpc-timeout */
+	uint32_t peer_release;   /* from user-agent or server (rpc_stream_peer_release) */
+	uint32_t caller_release; /* that of `on_behalf_of`, in a call that we forward */
 
 	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
 	void *observed_call;           /* from rpc_observer.on_begin; NULL after its on_end */
@@ -479,11 +481,11 @@ const char *role_name(enum rpc_role r);
 /* ---- channel.c ---- */
 
 /**
- * Starts a call. Takes ownership of `on_behalf_of`, which is the original caller of a forwarded
- * call, or NULL for our own calls. A `timeout_ms` of 0 means no deadline.
+ * Starts a call. `forwarded` is the served call on whose behalf it is made, or NULL for our own calls.
+ * A `timeout_ms` of 0 means no deadline.
  */
 struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_method *m,
-				      uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
+				      uint64_t timeout_ms, const struct rpc_stream *forwarded,
 				      const struct rpc_stream_ops *ops, void *arg);
 /**
  * After the handshake: asks the channel's `admit_peer` callback whether to accept the server.

@@ -130,6 +130,11 @@ void rpc_stream_set_paused(struct rpc_stream *s, bool paused);
  * function may return an anonymous peer instead, so save any details that on_end will need.
  */
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s);
+/**
+ * Returns the release of the peer or original caller, as a format version. It is 0 for a program that
+ * is not Swarm's, and for a server that has sent no reply yet. The peer may lie about it.
+ */
+uint32_t rpc_stream_peer_release(const struct rpc_stream *s);
 /** Returns the absolute deadline on uv_now's clock, or 0 if there is none. */
 uint64_t rpc_stream_deadline(const struct rpc_stream *s);
 /** A header of the request (server) or response (client), or NULL. */
@@ -195,6 +200,9 @@ struct rpc_server_options {
 	 */
 	struct rpc_channel *(*divert)(void *arg, const struct rpc_method *method,
 				      struct sw_error *ret_err);
+	/** May refuse a call that this server is about to handle itself. May be NULL. */
+	int (*admit_call)(void *arg, const struct rpc_stream *s, const struct rpc_method *method,
+			  struct sw_error *err);
 	/**
 	 * Decides whether to admit a peer. It can refuse the peer (for example, a revoked one), or
 	 * give it a lower role than its certificate states. Called when a connection begins, and by

@@ -470,7 +470,13 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 void server_invoke_handler(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	struct method_entry *entry = sw_strmap_get(&s->server->methods, s->method->path);
+	const struct rpc_server_options *o = &s->server->options;
+	struct sw_error err;
 
+	if (o->admit_call != NULL && o->admit_call(o->arg, s, s->method, &err) != 0) {
+		rpc_stream_finish(s, &err);
+		return;
+	}
 	s->dispatched = true;
 	s->method->handle(s, m, entry->arg);
 }

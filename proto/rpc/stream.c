@@ -26,6 +26,7 @@
 #include "base/escape.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/rpc/internal.h"
 
@@ -34,6 +35,20 @@
 /* A header's name and value, in nghttp2's format. */
 #define HEADER(k, v) \
 	((nghttp2_nv){(uint8_t *)(k), (uint8_t *)(v), strlen(k), strlen(v), NGHTTP2_NV_FLAG_NONE})
+
+#define PRODUCT "swarm/" /* in user-agent and server; the release follows it */
+
+struct product_text {
+	char text[32];
+};
+
+static struct product_text product_text(uint32_t release)
+{
+	struct product_text t;
+
+	snprintf(t.text, sizeof t.text, PRODUCT "%s", format_version_text(release).text);
+	return t;
+}
 
 struct rpc_stream *stream_new(struct reactor *reactor, size_t max_message_bytes)
 {
@@ -267,8 +282,10 @@ static void schedule_send(struct rpc_stream *s)
 	if (c == NULL || s->id == 0)
 		return;
 	if (s->server_side && !s->headers_sent) {
+		const struct product_text server = product_text(newest_supported_format);
 		nghttp2_nv nv[] = {HEADER(":status", "200"),
-				   HEADER("content-type", "application/grpc")};
+				   HEADER("content-type", "application/grpc"),
+				   HEADER("server", server.text)};
 
 		s->headers_sent = true;
 		nghttp2_submit_response(c->h2, s->id, nv, SW_COUNT(nv), &data);
@@ -285,6 +302,8 @@ int stream_start_request(struct rpc_stream *s)
 	uint64_t now_ms = uv_now(s->reactor->loop);
 	size_t n_extra = sw_strv_len(s->method->headers) / 2;
 	sw_autofree nghttp2_nv *nv = sw_new_n(nghttp2_nv, 12 + n_extra);
+	const struct product_text agent =
+		product_text(s->on_behalf_of != NULL ? s->caller_release : newest_supported_format);
 	char timeout[16];
 	size_t n = 0;
 
@@ -294,7 +313,7 @@ int stream_start_request(struct rpc_stream *s)
 	nv[n++] = HEADER(":authority", "swarm");
 	nv[n++] = HEADER("te", "trailers");
 	nv[n++] = HEADER("content-type", "application/grpc");
-	nv[n++] = HEADER("user-agent", "swarm/" SW_VERSION);
+	nv[n++] = HEADER("user-agent", agent.text);
 	if (s->deadline_ms != 0) {
 		grpc_timeout_format(s->deadline_ms > now_ms ? s->deadline_ms - now_ms : 1, timeout);
 		nv[n++] = HEADER("grpc-timeout", timeout);
@@ -790,6 +809,11 @@ const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
 	return s->conn != NULL ? &s->conn->peer : &anonymous;
 }
 
+uint32_t rpc_stream_peer_release(const struct rpc_stream *s)
+{
+	return s->peer_release;
+}
+
 uint64_t rpc_stream_deadline(const struct rpc_stream *s)
 {
 	return s->deadline_ms;
@@ -820,6 +844,16 @@ static int parse_status_code(const char *p, size_t n)
 	return sw_parse_i64(text, 0, 9999, &value) ? (int)value : -1;
 }
 
+static uint32_t parse_release(const char *p, size_t n)
+{
+	sw_autofree char *text = sw_strndup(p, n);
+	unsigned major, minor;
+
+	// NOLINTNEXTLINE(cert-err34-c): four digits can't overflow
+	return sscanf(text, PRODUCT "%4u.%4u", &major, &minor) == 2 ? FORMAT_VERSION(major, minor)
+								    : 0;
+}
+
 static void replace_string(char **field, const char *p, size_t n)
 {
 	free(*field);
@@ -829,8 +863,8 @@ static void replace_string(char **field, const char *p, size_t n)
 static void store_metadata(struct rpc_stream *s, const char *key, size_t key_len, const char *value,
 			   size_t value_len)
 {
-	static const char *const ignored[] = {"te", "user-agent", "grpc-encoding",
-					      "grpc-accept-encoding", "accept-encoding"};
+	static const char *const ignored[] = {"te", "grpc-encoding", "grpc-accept-encoding",
+					      "accept-encoding"};
 	sw_autofree char *name = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(ignored); i++)
@@ -872,6 +906,8 @@ bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len
 		s->swarm_code = error_code_by_name(value, value_len);
 	else if (text_equals(key, key_len, "grpc-message"))
 		set_status_message(s, value, value_len);
+	else if (text_equals(key, key_len, s->server_side ? "user-agent" : "server"))
+		s->peer_release = parse_release(value, value_len);
 	else if (key_len > 0 && key[0] != ':')
 		store_metadata(s, key, key_len, value, value_len);
 	return true;

@@ -390,18 +390,12 @@ static void data_with_its_own_target_must_be_saved_too(void **state)
 
 /* ---- the key ---- */
 
-static void an_old_client_is_refused_and_drops_nothing(void **state)
+static void a_caller_that_takes_no_backup_is_refused(void **state)
 {
 	(void)state;
 	start(SHOP(1) KEY);
-	assert_refused(SHOP(2) POLICY("far", ""), "holds: true", SW_EPRECOND,
-		       "swarmctl 0.6 or later");
-	assert_refused(SHOP(2), NULL, SW_EPRECOND, "swarmctl 0.6 or later");
-	assert_int_equal(
-		send_deploy(ctl_tx_for_stack_apply, "dry_run: true", SHOP(2), "holds: true"), 0);
-	assert_mentions(reply->warnings, reply->n_warnings, "the deploy would be refused");
-	assert_false(is_held_with(SHOP(1), "holds: true"));
-	assert_mentions(reply->warnings, reply->n_warnings, "shop keeps \"before: deploy\"");
+	assert_refused(SHOP(2) KEY, "holds: true", SW_EPRECOND, "can't take that backup");
+	assert_refused(SHOP(2) KEY, NULL, SW_EPRECOND, "can't take that backup");
 	assert_true(has_key());
 	assert_false(is_held(SHOP(1)));
 	assert_false(has_key());
@@ -540,7 +534,7 @@ int main(void)
 		TEST(an_outdated_backup_is_taken_again),
 		TEST(a_faulty_backup_stops_the_deploy),
 		TEST(data_with_its_own_target_must_be_saved_too),
-		TEST(an_old_client_is_refused_and_drops_nothing),
+		TEST(a_caller_that_takes_no_backup_is_refused),
 		TEST(going_back_keeps_the_key_and_names_the_entry),
 		TEST(the_key_needs_its_place),
 		TEST(a_change_to_one_service_only_warns),

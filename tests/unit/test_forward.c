@@ -561,12 +561,12 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 static void a_follower_that_has_become_the_leader_handles_a_forwarded_call(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_MANAGER);
-	struct rpc_peer *caller = sw_new(struct rpc_peer);
+	struct rpc_peer caller = {.role = RPC_ROLE_OPERATOR, .name = "bob"};
+	const struct rpc_stream served = {.server_side = true, .on_behalf_of = &caller};
 	struct rpc_stream *s;
 
 	w->follower_became_leader = true;
-	*caller = (struct rpc_peer){.role = RPC_ROLE_OPERATOR, .name = "bob"};
-	s = channel_start_call(w->channel, &methods[LEADER_UNARY], 0, caller, &client_ops, w);
+	s = channel_start_call(w->channel, &methods[LEADER_UNARY], 0, &served, &client_ops, w);
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
 	expect_calls_ended(w, 1, 0, "");

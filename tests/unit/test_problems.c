@@ -455,6 +455,8 @@ static const struct problem_case {
 	 "CLUSTER 1 pause { }"},
 	{"webhook-failing", "Webhook 1 does not accept posts", BY_TITLE, "cluster",
 	 "CLUSTER 1 webhooks { error: e }"},
+	{"outdated-client", "An outdated swarmctl uses this cluster", BY_TITLE, "cluster",
+	 "OPERATOR ci name: ci client_release: 6"},
 	{"entry-paused", "The entry hook is paused", BY_TITLE, "cluster", HOOK "paused: true }"},
 	{"entry-missing", "The entry hook does not exist", BY_TITLE, "cluster",
 	 "CLUSTER 1 entry { hook: gone }"},

@@ -106,7 +106,7 @@ static void start_tasks(void)
 }
 
 /* Returns the warnings, or else the error. */
-static const char *deploy_as(bool knows_key, const char *text)
+static const char *deploy(const char *text)
 {
 	sw_autofree char *whole =
 		sw_asprintf("prune: true risk_terms { } spec { name: \"shop\" %s }", text);
@@ -114,7 +114,6 @@ static const char *deploy_as(bool knows_key, const char *text)
 		msg_text_read(&pb__stack_apply_request__descriptor, whole);
 	sw_automsg Pb__StackApplyReply *reply = NULL;
 
-	r->knows_project_standby = knows_key;
 	if (deploy_with_yes(w, r, &reply) != 0)
 		return w->err.msg;
 	start_tasks();
@@ -126,11 +125,6 @@ static const char *deploy_as(bool knows_key, const char *text)
 		sw_buf_addf(&said, "%s; %s\n", reply->risk_report->risks[i]->text,
 			    reply->risk_report->risks[i]->advice);
 	return sw_buf_str(&said);
-}
-
-static const char *deploy(const char *text)
-{
-	return deploy_as(/* knows_key */ true, text);
 }
 
 static void settle_primaries(void)
@@ -242,13 +236,10 @@ static void bad_values_are_refused(void **state)
 	assert_has(promote(""), "there is no stack shop");
 }
 
-static void only_a_client_that_knows_the_key_ends_the_standby(void **state)
+static void a_deploy_without_the_key_ends_the_standby(void **state)
 {
 	(void)state;
 	deploy_on_one_node();
-	assert_string_equal(deploy_as(/* knows_key */ false, SHOP), "");
-	assert_int_equal(group_of("shop_rows")->policy->standby_every_ms, 10000);
-	assert_int_equal(group_of("shop_rows")->policy->max_pause_ms, 9000);
 	assert_has(deploy(SHOP), "this ends the standby of shop_rows; to keep that, deploy a file "
 				 "that has x-swarm-standby");
 	assert_null(group_find_standby(group_of("shop_rows")));
@@ -358,7 +349,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_volumes_own_keys_win),
 		TEST(bad_values_are_refused),
-		TEST(only_a_client_that_knows_the_key_ends_the_standby),
+		TEST(a_deploy_without_the_key_ends_the_standby),
 		TEST(data_that_was_left_behind_leaves_the_instant),
 		TEST(the_standbys_come_together_once_a_node_is_free),
 		TEST(copies_of_two_instants_are_never_promoted_in_silence),

@@ -105,19 +105,6 @@ static void add_returning_data(const struct deployment *d, const struct store_tx
 
 /* ---- the check ---- */
 
-static int refuse_old_client(struct deployment *d, struct sw_error *err)
-{
-	static const char cause[] = "has \"before: deploy\" in its x-swarm-backup, and this client "
-				    "can't take that backup. Deploy with swarmctl 0.6 or later";
-
-	if (!d->request->dry_run)
-		return sw_fail(err, SW_EPRECOND, "nothing was changed: %s %s", d->spec->name,
-			       cause);
-	plan_warn_about_command(d->reply, "the deploy would be refused: %s %s", d->spec->name,
-				cause);
-	return 0;
-}
-
 static void ask_for_backup(struct deployment *d, const char *target, char *const *returning)
 {
 	Pb__RiskReport *report = d->review.report;
@@ -168,8 +155,12 @@ static int check_points(struct deployment *d, struct saved_points *points, struc
 	add_returning_data(d, points->tx, &data);
 	if (data == NULL)
 		return 0;
-	if (!d->terms.takes_backups)
-		return refuse_old_client(d, err);
+	if (!d->terms.takes_backups && !d->request->dry_run)
+		return sw_fail(
+			err, SW_EPRECOND,
+			"nothing was changed: %s has \"before: deploy\" in its x-swarm-backup, "
+			"and this caller can't take that backup. Deploy with swarmctl",
+			d->spec->name);
 	struct sw_error why;
 	int rc = saved_points_find(points, data, &why);
 

@@ -40,10 +40,12 @@ bool kept_change_is_worth_saving(const struct store_change *change)
 	switch (change->kind) {
 	case PB__KIND__KIND_SECRET:
 	case PB__KIND__KIND_CONFIG:
-	case PB__KIND__KIND_OPERATOR:
 	case PB__KIND__KIND_REGISTRY:
 	case PB__KIND__KIND_JOIN_TOKEN:
 		return true;
+	case PB__KIND__KIND_OPERATOR:
+		return !is_edit || !sw_streq(((const Pb__Operator *)old)->serial,
+					     ((const Pb__Operator *)new)->serial);
 	case PB__KIND__KIND_NODE:
 		return !is_edit || has_node_changed(old, new);
 	case PB__KIND__KIND_DATA_CHANGE: /* a `compose run` changes nothing else */

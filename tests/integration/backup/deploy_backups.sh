@@ -1,13 +1,13 @@
 #!/bin/bash
 # Test: functional, 70 s
-# "before: deploy" on real nodes: with a project's key, with release 0.5's client, with a target that is away, for
+# "before: deploy" on real nodes: with a project's key, with the previous release's client, with a target that is away, for
 # "compose run", and along with a carry. tests/unit/test_deploy_backups.c has the leader's rules.
 # shellcheck disable=SC2016,SC2317
 set -uo pipefail
 LAB=${LAB:-depbkp}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
-old_bin=$("$integration_dir/build-release" 57d63dca5) || exit
+old_bin=$("$integration_dir/build-release" 606cefb16) || exit
 mkdir -p "$work_dir"/shop/image && cd "$work_dir/shop" || exit
 printf 'FROM busybox\nCOPY version /\n' >image/Dockerfile
 echo 1 >image/version
@@ -66,13 +66,8 @@ check "keep has removed neither backup" output_is 2 count_extras
 write_project ""
 check "the key can't end the protection" output_matches "a backup before each deploy" not ci up -d
 
-echo "== release 0.5's client"
-RELEASE=4 check "it is refused" output_matches "this client can't take that backup" not old up -d
-check "it can't drop the key either" output_matches 'shop keeps "before: deploy"' old up -d
-RELEASE=4 check "so it is still refused" output_matches "this client can't take that backup" not old up -d
 write_project ", before: deploy"
-RELEASE=4 check "a file with the key is refused too" output_matches "before" not old up -d
-check "nothing was deployed" release_is 2
+RELEASE=4 check "the previous release's client knows of the backup" output_matches "would be backed up to vault first" old up --dry-run
 
 echo "== a target that is away"
 export RELEASE=5

@@ -1,18 +1,13 @@
 #!/bin/bash
 # Test: functional, 90 s
-# Test ways_in_0_3: slow, 90 s: ccd72428
-# Test ways_in_0_4: slow, 90 s: 4abf6aa9
-# Test ways_in_0_5: slow, 90 s: 57d63dca5
-# Usage: ways_in.sh [COMMIT]
-# Deploys one file by each way in, onto each kind of stack, with the clients of an earlier release and of this one.
-# The cluster begins with the earlier release, and is then upgraded. docs/stacks.md, "Three sets of rules", has the answers.
+# Deploys one file by each way in, onto each kind of stack, with the clients of the previous release and of this one.
+# The cluster begins with the previous release, and is then upgraded. docs/stacks.md, "Three sets of rules", has the answers.
 set -uo pipefail
-commit=${1:-606cefb16}
-LAB=${LAB:-ways${commit:0:4}}
+LAB=${LAB:-ways}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 command -v docker >/dev/null || { echo "skipped: Docker's CLI is missing"; exit 77; }
-old_release=$("$integration_dir/build-release" "$commit") && new_release=$(build_programs) || exit
+old_release=$("$integration_dir/build-release" 606cefb16) && new_release=$(build_programs) || exit
 cells_at_once=8
 
 # A row of a table is one cell of the test. Its columns are:
@@ -59,15 +54,6 @@ new_client_and_managers="
 plan_of_stack   compose   compose  kept      1     changes from Compose's rules.*runs again.*To go back
 plan_of_up      mixed     mixed    kept      many  because it changes between Compose's rules and those of a stack
 rollback        compose   compose  replaced  ends  Returning to generation 1"
-# A client before release 0.5 sends the same with and without --rules stack, so the managers choose what loses no data.
-old_client="
-stack_deploy    compose   compose  kept      1     keeps Compose's rules.*--rules stack. with swarmctl 0.5
-stack_deploy    compose3  compose  kept      1     keeps Compose's rules.*--rules stack. with swarmctl 0.5
-rules_stack     compose   compose  kept      1     keeps Compose's rules.*--rules stack. with swarmctl 0.5
-rules_stack     compose3  compose  kept      1     keeps Compose's rules.*--rules stack. with swarmctl 0.5
-dashboard       none      mixed    new       many  -
-dashboard       compose   compose  kept      1     keeps Compose's rules
-dashboard       compose3  compose  kept      1     keeps Compose's rules"
 dockers_client="
 docker_deploy   none      stack    new       many  -
 docker_deploy   compose   compose  kept      1     keeps Compose's rules
@@ -250,15 +236,9 @@ check_lasting_stacks "in the new format"
 check "those stacks are removed" ctl n1 stack rm -d shop site app
 
 echo "== the old client, with the new managers"
-old_compose_ways=$compose_ways
-# Release 0.3 does not answer to the name docker-compose.
-[ "$commit" != ccd72428 ] || old_compose_ways=$(grep -v ^docker_compose <<<"$compose_ways")
-[[ $commit =~ ^(ccd72428|4abf6aa9)$ ]] || old_client=$new_client
-run_table old "$old_compose_ways" "$onto_other_rules" "$old_client"
-if [ $# = 0 ]; then # these don't depend on the earlier release
-	echo "== the new client and Docker's, with the new managers"
-	run_table new "$compose_ways" "$onto_other_rules" "$new_client" "$new_client_and_managers" "$dockers_client"
-fi
+run_table old "$compose_ways" "$onto_other_rules" "$new_client"
+echo "== the new client and Docker's, with the new managers"
+run_table new "$compose_ways" "$onto_other_rules" "$new_client" "$new_client_and_managers" "$dockers_client"
 kill "${background_pids[@]}"
 wait "${background_pids[@]}" 2>/dev/null
 background_pids=()

@@ -9,7 +9,6 @@ LAB=${LAB:-logins}
 # shellcheck source=tests/integration/route/http/lib.sh
 . "$integration_dir/route/http/lib.sh"
 use_traefik
-old_release=$("$integration_dir/build-release" 57d63dca5) || exit
 use_oauth2_proxy
 cd "$work_dir" || exit
 
@@ -148,13 +147,4 @@ check "status says why" within 20 output_matches "wiki.test is closed: its authe
 check "it is deployed again" deploy_login
 check "the route opens by itself" within 20 output_is 200 status_of n1 https://wiki.test/ -b "$session"
 check "and the other" within 20 output_is ann fetch n1 https://busy.test/user -b "$session"
-
-echo "== a node is put back to release 0.5"
-pid=$(proxy_pid n2)
-"$lab_script" upgrade n2 "$old_release"
-check "it starts its own proxy" within 30 output_differs "$pid" proxy_pid n2
-check "ours ends" within 30 test ! -e "/proc/$pid/fd/0"
-check "the other serves a route without a login" within 30 output_is 200 status_of n2 https://wiki.test/oauth2/static/css/all.min.css
-check "and refuses one that has a login" output_is 403 status_of n2 https://busy.test/ -b "$session"
-check "and one on which a header could be forged" output_is 403 status_of n2 https://wiki.test/open
 finish_test
