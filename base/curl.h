@@ -24,7 +24,11 @@
 	X(getdate)        \
 	X(global_init)    \
 	X(slist_append)   \
-	X(slist_free_all)
+	X(slist_free_all) \
+	X(url)            \
+	X(url_cleanup)    \
+	X(url_get)        \
+	X(url_set)
 
 /** Pointers to libcurl's functions, named without the curl_ prefix. */
 struct curl_lib {

@@ -60,17 +60,6 @@ char *sw_hex(const void *p, size_t n, char *out)
 	return out;
 }
 
-static int hex_digit_value(char c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	if (c >= 'a' && c <= 'f')
-		return c - 'a' + 10;
-	if (c >= 'A' && c <= 'F')
-		return c - 'A' + 10;
-	return -1;
-}
-
 bool sw_unhex(const char *s, size_t n, void *out)
 {
 	uint8_t *bytes = out;
@@ -78,7 +67,8 @@ bool sw_unhex(const char *s, size_t n, void *out)
 	if (strnlen(s, 2 * n + 1) < 2 * n)
 		return false;
 	for (size_t i = 0; i < n; i++) {
-		int hi = hex_digit_value(s[2 * i]), lo = hex_digit_value(s[2 * i + 1]);
+		int hi = OPENSSL_hexchar2int((unsigned char)s[2 * i]);
+		int lo = OPENSSL_hexchar2int((unsigned char)s[2 * i + 1]);
 
 		if (hi < 0 || lo < 0)
 			return false;

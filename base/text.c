@@ -5,36 +5,23 @@
 #include "base/mem.h"
 #include "base/str.h"
 
-enum { HIGH_SURROGATE = 0xd800, LOW_SURROGATE = 0xdc00, SURROGATE_BITS = 0x3ff };
+#include <iconv.h>
+#include <stdint.h>
 
-static void add_utf8(struct sw_buf *out, uint32_t c)
+static bool convert(const char *bytes, size_t n, const char *encoding, struct sw_buf *out)
 {
-	static const uint8_t lead[] = {0, 0xc0, 0xe0, 0xf0};
-	int n_more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
+	size_t room = 2 * n;
+	sw_autofree char *text = sw_alloc(room + 1);
+	char *end = text;
+	iconv_t converter = iconv_open("UTF-8", encoding);
 
-	sw_buf_add_char(out, (char)(lead[n_more] | c >> 6 * n_more));
-	while (n_more-- > 0)
-		sw_buf_add_char(out, (char)(0x80 | (c >> 6 * n_more & 0x3f)));
-}
+	if ((intptr_t)converter == -1)
+		return false;
+	bool is_valid = iconv(converter, (char **)&bytes, &n, &end, &room) != (size_t)-1;
 
-static bool decode_utf16(const uint8_t *p, size_t n, bool big_endian, struct sw_buf *out)
-{
-	uint32_t high = 0;
-
-	for (size_t i = 0; i + 1 < n; i += 2) {
-		uint32_t unit = (uint32_t)p[i + !big_endian] << 8 | p[i + big_endian];
-		uint32_t kind = unit & ~(uint32_t)SURROGATE_BITS;
-
-		if (unit == 0 || (kind == LOW_SURROGATE) != (high != 0))
-			return false;
-		if (kind == LOW_SURROGATE)
-			add_utf8(out, 0x10000 + ((high & SURROGATE_BITS) << 10 |
-						 (unit & SURROGATE_BITS)));
-		else if (kind != HIGH_SURROGATE)
-			add_utf8(out, unit);
-		high = kind == HIGH_SURROGATE ? unit : 0;
-	}
-	return high == 0 && n % 2 == 0;
+	iconv_close(converter);
+	sw_buf_add(out, text, (size_t)(end - text));
+	return is_valid && strlen(text) == out->len; /* UTF-32 would yield zero bytes */
 }
 
 int sw_text_decode(const char *bytes, size_t n, char **ret, size_t *ret_len, struct sw_error *err)
@@ -47,7 +34,7 @@ int sw_text_decode(const char *bytes, size_t n, char **ret, size_t *ret_len, str
 
 	if (!big_endian && !little_endian)
 		sw_buf_add(&out, bytes, n);
-	else if (!decode_utf16(p, n, big_endian, &out))
+	else if (!convert(bytes, n, big_endian ? "UTF-16BE" : "UTF-16LE", &out))
 		return sw_fail(err, SW_EINVAL,
 			       "the text is neither UTF-8 nor valid UTF-16; save it as UTF-8");
 	if (sw_skip_prefix(sw_buf_str(&out), "\xef\xbb\xbf"))

@@ -488,7 +488,7 @@ char *quote_shell_word(const char *word)
 {
 	static const char plain[] =
 		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-/:";
-	const char *quote = word[strspn(word, plain)] == 0 ? "" : "'";
+	const char *quote = *word != 0 && word[strspn(word, plain)] == 0 ? "" : "'";
 	struct sw_buf b = SW_BUF_INIT(4 * strlen(word) + 64);
 
 	sw_buf_add_str(&b, quote);

@@ -3,6 +3,8 @@
 #include "base/json.h"
 #include "base/str.h"
 
+#include <openssl/asn1.h>
+
 /* Jansson does the check: it refuses to create a JSON string from invalid UTF-8. */
 static bool is_utf8(const char *text, size_t n)
 {
@@ -37,4 +39,13 @@ int sw_utf8_check_variable(const char *env_entry, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "variable %.*s is not valid UTF-8", (int)name_len,
 			       env_entry);
 	return 0;
+}
+
+uint32_t sw_utf8_first(const char *text, size_t *ret_len)
+{
+	unsigned long code;
+	int n = UTF8_getc((const unsigned char *)text, (int)strnlen(text, 4), &code);
+
+	*ret_len = n > 0 ? (size_t)n : 1;
+	return n > 0 ? (uint32_t)code : (unsigned char)*text;
 }

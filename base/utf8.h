@@ -10,6 +10,7 @@
 #include "base/error.h"
 
 #include <stddef.h>
+#include <stdint.h>
 
 /** Checks one string. The error message is `description` followed by "is not valid UTF-8". */
 int sw_utf8_check(const char *text, const char *description, struct sw_error *err) SW_MUST_CHECK;
@@ -24,3 +25,9 @@ int sw_utf8_check_args(char *const *args, size_t n, const char *description,
  * itself is not valid UTF-8.
  */
 int sw_utf8_check_variable(const char *env_entry, struct sw_error *err) SW_MUST_CHECK;
+
+/**
+ * Returns the first character of a text that is not empty, and its length in bytes. A byte that
+ * begins no valid character stands for itself, with the length 1.
+ */
+uint32_t sw_utf8_first(const char *text, size_t *ret_len);

@@ -1,5 +1,6 @@
 # Finds all third-party libraries and tools. Their Debian packages are listed in deploy/packages.list.
 find_package(PkgConfig REQUIRED)
+find_package(Iconv REQUIRED) # a part of the C library, except on a Mac
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(PROTOBUFC REQUIRED IMPORTED_TARGET libprotobuf-c)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl>=3)

@@ -2,6 +2,7 @@
 
 #include "base/str.h"
 #include "base/units.h"
+#include "base/utf8.h"
 
 #include <ctype.h>
 #include <strings.h>
@@ -18,19 +19,11 @@ static bool is_plain(const char *s)
 	return *s == 0;
 }
 
-/* Returns the length of the character at `s` if YAML forbids it or takes it for a line break. */
-static int unprintable_length(const unsigned char *s, unsigned *ret_code)
+/* Whether YAML forbids the character, or takes it for a line break. */
+static bool is_unprintable(uint32_t code)
 {
-	*ret_code = *s;
-	if (*s < ' ' || *s == 0x7f)
-		return 1;
-	*ret_code = s[1];
-	if (*s == 0xc2 && s[1] < 0xa0)
-		return 2;
-	if ((*s & 0xf0) != 0xe0 || s[1] == 0 || s[2] == 0)
-		return 0;
-	*ret_code = (*s & 0xfU) << 12 | (s[1] & 0x3fU) << 6 | (s[2] & 0x3fU);
-	return *ret_code == 0x2028 || *ret_code == 0x2029 || *ret_code >= 0xfeff ? 3 : 0;
+	return code < ' ' || (code >= 0x7f && code < 0xa0) || code == 0x2028 || code == 0x2029 ||
+	       (code >= 0xfeff && code <= 0xffff);
 }
 
 /* Variables are not expanded in keys, so a dollar sign is doubled only in values. */
@@ -41,21 +34,19 @@ static void append_text(struct sw_buf *out, const char *s, bool is_value)
 		return;
 	}
 	sw_buf_add_char(out, '"');
-	for (; *s != 0; s++) {
-		unsigned code;
-		int n = unprintable_length((const unsigned char *)s, &code);
+	for (size_t n; *s != 0; s += n) {
+		uint32_t code = sw_utf8_first(s, &n);
 
-		if (*s == '\n') {
+		if (code == '\n') {
 			sw_buf_add_str(out, "\\n");
-		} else if (n > 0) {
-			sw_buf_addf(out, "\\u%04x", code);
-			s += n - 1;
+		} else if (is_unprintable(code)) {
+			sw_buf_addf(out, "\\u%04x", (unsigned)code);
 		} else {
-			if (*s == '"' || *s == '\\')
+			if (code == '"' || code == '\\')
 				sw_buf_add_char(out, '\\');
-			if (*s == '$' && is_value)
+			if (code == '$' && is_value)
 				sw_buf_add_char(out, '$');
-			sw_buf_add_char(out, *s);
+			sw_buf_add(out, s, n);
 		}
 	}
 	sw_buf_add_char(out, '"');

@@ -8,6 +8,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/ordered_map.h"
+#include "base/percent.h"
 #include "base/str.h"
 #include "proto/msg.h"
 #include "runtime/builder/front/ignore.h"
@@ -205,11 +206,9 @@ static void add_headers(char ***headers, const char *key, char *const *values)
 		for (const unsigned char *c = (const unsigned char *)*v; *c != 0; c++)
 			must_escape |= *c <= ' ' || *c > '~';
 	for (char *const *v = values; v != NULL && *v != NULL; v++) {
-		sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(3 * strlen(*v) + 1);
+		sw_autofree char *text = must_escape ? sw_url_encode(*v) : sw_strdup(*v);
 
-		for (const unsigned char *c = (const unsigned char *)*v; *c != 0; c++)
-			sw_buf_addf(&text, must_escape ? "%%%02X" : "%c", *c);
-		*headers = sw_strv_add(sw_strv_add(*headers, key), sw_buf_str(&text));
+		*headers = sw_strv_add(sw_strv_add(*headers, key), text);
 	}
 	if (must_escape)
 		*headers = sw_strv_add(sw_strv_add(*headers, marker), "1");

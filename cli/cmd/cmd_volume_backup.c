@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/text.h"
 #include "cli/backup/credentials.h"
 #include "cli/backup/project_calls.h"
 #include "cli/backup/project_restore.h"
@@ -41,12 +42,12 @@ static int read_option_file(const struct cli *cli, const char *option, char **re
 
 	if (path == NULL)
 		return 0;
-	if (sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, FILE_MAX_BYTES, &text, &n,
-			 err) != 0)
+	if (sw_text_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, FILE_MAX_BYTES, &text, &n,
+			      err) != 0)
 		return sw_wrap(err, "--%s", option);
 	if (strlen(text) != n)
 		return sw_fail(err, SW_EINVAL, "--%s: expected text in UTF-8", option);
-	for (const char *p = sw_skip_prefix(text, "\xef\xbb\xbf") ?: text; *p != 0; p++)
+	for (const char *p = text; *p != 0; p++)
 		if (*p != '\r')
 			text[len++] = *p;
 	while (len > 0 && strchr(" \t\n", text[len - 1]) != NULL)

@@ -27,10 +27,9 @@ static void read_seccomp_file(struct converter *c, Pb__ContainerSpec *out, const
 	struct sw_error err = {0};
 	size_t len;
 
-	if (loader_read_file(c->loader, absolute, SECCOMP_FILE_MAX_BYTES, &text, &len, &err) != 0)
+	if (loader_read_text(c->loader, absolute, SECCOMP_FILE_MAX_BYTES, &text, &len, &err) != 0)
 		converter_report_error(c, item, path, NULL, "%s", err.msg);
-	else if (seccomp_profile_check(sw_skip_prefix(text, "\xef\xbb\xbf") ?: text, &compact,
-				       &err) != 0)
+	else if (seccomp_profile_check(text, &compact, &err) != 0)
 		converter_report_error(c, item, path, NULL, "%s: %s", file, err.msg);
 	else
 		msg_set_str(&out->seccomp_profile, compact);

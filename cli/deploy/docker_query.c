@@ -2,6 +2,7 @@
 
 #include "base/escape.h"
 #include "base/mem.h"
+#include "base/percent.h"
 #include "base/str.h"
 #include "proto/msg.h"
 
@@ -23,21 +24,19 @@ size_t docker_query_add(struct docker_query *q, char *owned_path)
 	return q->request->n_calls - 1;
 }
 
+static bool is_plain_in_filter(unsigned char byte)
+{
+	return isalnum(byte) || strchr("-_.:=/,", byte) != NULL;
+}
+
 size_t docker_query_add_containers(struct docker_query *q, const char *filter, char *const *values)
 {
 	sw_autojson json_t *filters = json_pack(
 		"{so}", filter, sw_json_strings((const char *const *)values, sw_strv_len(values)));
 	sw_autofree char *text = json_dumps(filters, JSON_COMPACT);
-	struct sw_buf path = SW_BUF_INIT(1 << 20);
+	sw_autofree char *encoded = sw_percent_encode(text ?: "", is_plain_in_filter);
 
-	sw_buf_add_str(&path, "/containers/json?filters=");
-	for (const char *p = text ?: ""; *p != 0; p++) {
-		if (isalnum((unsigned char)*p) || strchr("-_.:=/,", *p) != NULL)
-			sw_buf_addf(&path, "%c", *p);
-		else
-			sw_buf_addf(&path, "%%%02X", (unsigned char)*p);
-	}
-	return docker_query_add(q, sw_buf_take(&path));
+	return docker_query_add(q, sw_asprintf("/containers/json?filters=%s", encoded));
 }
 
 /*

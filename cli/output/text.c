@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/utf8.h"
 
 /*
  * The blocks whose characters don't take one column; the first match counts. wcwidth would need a
@@ -44,31 +45,16 @@ static unsigned code_point_width(uint32_t code)
 	return 1;
 }
 
-/* Returns 0 for a byte that begins no character of several bytes. */
-static size_t sequence_length(unsigned char lead)
-{
-	if (lead >= 0xc2 && lead <= 0xdf)
-		return 2;
-	if (lead >= 0xe0 && lead <= 0xef)
-		return 3;
-	return lead >= 0xf0 && lead <= 0xf4 ? 4 : 0;
-}
-
 struct text_char text_first_char(const char *text)
 {
-	const unsigned char *bytes = (const unsigned char *)text;
-	size_t n_bytes = sequence_length(bytes[0]);
-	uint32_t code = bytes[0] & (0x7fu >> n_bytes);
+	size_t n_bytes;
 
-	SW_ASSERT(bytes[0] != 0);
-	if (n_bytes == 0)
-		return (struct text_char){1, 1, .is_printable = bytes[0] >= ' ' && bytes[0] < 0x7f};
-	for (size_t i = 1; i < n_bytes; i++) {
-		if ((bytes[i] & 0xc0) != 0x80)
-			return (struct text_char){1, 1, .is_printable = false};
-		code = code << 6 | (bytes[i] & 0x3fu);
-	}
-	/* U+0080 to U+009F are controls too, and a lower code is one in a needlessly long form. */
+	SW_ASSERT(*text != 0);
+	uint32_t code = sw_utf8_first(text, &n_bytes);
+
+	if (n_bytes == 1)
+		return (struct text_char){1, 1, .is_printable = code >= ' ' && code < 0x7f};
+	/* U+0080 to U+009F are controls too. */
 	return (struct text_char){n_bytes, code_point_width(code), .is_printable = code >= 0xa0};
 }
 

@@ -30,13 +30,9 @@ enum { LOGIN_POLL_MS = 5, WAIT_REPORT_MS = 1000 };
 
 void ssh_append_quoted(struct sw_buf *script, const char *word)
 {
-	sw_buf_add_str(script, " '");
-	for (; *word != 0; word++)
-		if (*word == '\'')
-			sw_buf_add_str(script, "'\\''");
-		else
-			sw_buf_add_char(script, *word);
-	sw_buf_add_char(script, '\'');
+	sw_autofree char *quoted = quote_shell_word(word);
+
+	sw_buf_addf(script, " %s", quoted);
 }
 
 static void add_option(struct ssh *s, const char *option, const char *value)

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/buf.h"
 #include "base/mem.h"
+#include "base/percent.h"
 #include "base/str.h"
 #include "proto/msg.h"
 
@@ -12,9 +13,14 @@
 #define ITEM_PREFIX "limit of "
 #define NO_LIMITS   "none"
 
+/* A constraint may have any characters, and must not pass for two limits. */
+static bool is_plain_in_limit(unsigned char byte)
+{
+	return byte != ';' && byte != '%';
+}
+
 void limits_add(struct outside_use *use, const char *fmt, ...)
 {
-	sw_auto(sw_buf) struct sw_buf escaped = SW_BUF_INIT(SIZE_MAX / 2);
 	sw_autofree char *text = NULL;
 	va_list ap;
 
@@ -23,11 +29,10 @@ void limits_add(struct outside_use *use, const char *fmt, ...)
 
 	va_end(ap);
 	SW_ASSERT(len >= 0);
-	/* A constraint may have any characters, and must not pass for two limits. */
-	for (const char *p = text; *p != 0; p++)
-		sw_buf_addf(&escaped, *p == ';' || *p == '%' ? "%%%02X" : "%c", *p);
+	sw_autofree char *escaped = sw_percent_encode(text, is_plain_in_limit);
+
 	use->is_limited = true;
-	use->limits = sw_strv_add(use->limits, sw_buf_str(&escaped));
+	use->limits = sw_strv_add(use->limits, escaped);
 }
 
 char *limits_format_item(const struct outside_use *use)

@@ -1,6 +1,7 @@
 #include "proto/backup/backup_tags.h"
 
 #include "base/mem.h"
+#include "base/percent.h"
 #include "base/str.h"
 #include "proto/backup/backup_command.h"
 #include "proto/backup/backup_history.h"
@@ -25,10 +26,10 @@ static void add_tag(char ***tags, char *owned_tag)
 static char *format_item(const char *word, const Pb__BackupItem *item)
 {
 	sw_autofree char *key = member_key(item->name);
-	sw_autofree char *service = key_encode(item->service), *path = key_encode(item->path);
-	sw_autofree char *node = key_encode(item->node), *target = key_encode(item->target);
-	sw_autofree char *image = key_encode(item->image);
-	sw_autofree char *failure = key_encode(item->command_failure);
+	sw_autofree char *service = sw_url_encode(item->service), *path = sw_url_encode(item->path);
+	sw_autofree char *node = sw_url_encode(item->node), *target = sw_url_encode(item->target);
+	sw_autofree char *image = sw_url_encode(item->image);
+	sw_autofree char *failure = sw_url_encode(item->command_failure);
 	const char *continued = item->is_continued ? "continued" : "";
 	sw_autofree char *rest =
 		*failure != 0 ? sw_asprintf(":%s:%s", continued, failure)
@@ -40,7 +41,8 @@ static char *format_item(const char *word, const Pb__BackupItem *item)
 
 static void add_point(char ***tags, const Pb__ProjectPoint *point)
 {
-	sw_autofree char *release = key_encode(point->release), *commit = key_encode(point->commit);
+	sw_autofree char *release = sw_url_encode(point->release),
+			 *commit = sw_url_encode(point->commit);
 
 	add_tag(tags, sw_asprintf("whole=%s:%" PRIu64 ":%s", release, point->generation, commit));
 	if (point->is_apart)
@@ -57,7 +59,7 @@ static void add_point(char ***tags, const Pb__ProjectPoint *point)
 
 char **backup_tags_write(const Pb__BackupSnapshot *s, int64_t rank)
 {
-	sw_autofree char *project = key_encode(s->project);
+	sw_autofree char *project = sw_url_encode(s->project);
 	char **tags = NULL;
 
 	add_tag(&tags, sw_asprintf("instant=%" PRId64, s->time_ms));

@@ -4,6 +4,7 @@
 #include "base/digest.h"
 #include "base/mem.h"
 #include "base/path.h"
+#include "base/percent.h"
 #include "base/str.h"
 #include "proto/data/project_mount.h"
 
@@ -315,38 +316,17 @@ char *member_aside_prefix(const char *name)
 	return sw_asprintf("%.*s.differed-", (int)n, plain);
 }
 
-char *key_encode(const char *text)
-{
-	struct sw_buf key = SW_BUF_INIT(3 * strlen(text));
-
-	for (const char *p = text; *p != 0; p++) {
-		bool is_plain = strchr(ALPHANUMERICS "_.-", *p) != NULL;
-
-		sw_buf_addf(&key, is_plain ? "%c" : "%%%02X", (unsigned char)*p);
-	}
-	return key.len > 0 ? sw_buf_take(&key) : sw_strdup("");
-}
-
 char *key_decode(const char *key)
 {
-	char *text = sw_strdup(key), *end = text;
+	char *text = sw_strdup(key);
 
-	for (const char *p = key; *p != 0; p++) {
-		bool is_escape = *p == '%' && p[1] != 0 && sw_unhex(p + 1, 1, end);
-
-		if (is_escape)
-			p += 2;
-		else
-			*end = *p;
-		end++;
-	}
-	*end = 0;
+	sw_percent_decode(text);
 	return text;
 }
 
 char *member_key(const char *name)
 {
-	return key_encode(sw_skip_prefix(name, PROJECTS_DIR "/") ?: name);
+	return sw_url_encode(sw_skip_prefix(name, PROJECTS_DIR "/") ?: name);
 }
 
 /* A directory's key also names files that are written as KEY.tmp first. A volume's always fits. */
@@ -361,7 +341,7 @@ char *member_file_name(const char *name)
 	return sw_asprintf("%.*s~%s", SHOWN_BYTES, key, sw_sha256_hex(key, strlen(key), digest));
 }
 
-/* key_encode leaves no tilde. */
+/* sw_url_encode leaves no tilde. */
 bool member_file_name_is_key(const char *file_name)
 {
 	return strchr(file_name, '~') == NULL;

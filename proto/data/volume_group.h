@@ -87,8 +87,7 @@ char *member_file_name(const char *name);
 bool member_file_name_is_key(const char *file_name);
 /** The reverse of member_key. The caller frees the result. */
 char *member_of_key(const char *key);
-/** Percent-encodes all but letters, digits and "_.-". The caller frees the result. */
-char *key_encode(const char *text);
+/** The reverse of sw_url_encode. The caller frees the result. */
 char *key_decode(const char *key);
 /** Returns the display names, separated by commas. The caller frees it. */
 char *group_display_name(const Pb__VolumeGroup *g);

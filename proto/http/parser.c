@@ -1,6 +1,7 @@
 /* Parses an HTTP/1.1 request with llhttp. The request line and headers are called the "head". */
 #include "proto/http/parser.h"
 
+#include "base/percent.h"
 #include "base/str.h"
 
 #include <llhttp.h>
@@ -74,25 +75,11 @@ static const llhttp_settings_t settings = {
 };
 
 /* Decodes in place. Returns false if there is an invalid escape or a %00. */
-static bool percent_decode(char *s, bool plus_is_space)
+static bool decode_query_word(char *word)
 {
-	char *out = s;
-
-	for (; *s != 0; s++) {
-		char c = *s == '+' && plus_is_space ? ' ' : *s;
-
-		if (c == '%') {
-			if (strspn(s + 1, "0123456789abcdefABCDEF") < 2)
-				return false;
-			c = (char)strtol((char[]){s[1], s[2], 0}, NULL, 16);
-			s += 2;
-		}
-		if (c == 0)
-			return false;
-		*out++ = c;
-	}
-	*out = 0;
-	return true;
+	for (char *plus = word; (plus = strchr(plus, '+')) != NULL;)
+		*plus = ' ';
+	return sw_percent_decode(word);
 }
 
 static bool parse_query(char *query, struct sw_buf *pairs)
@@ -103,7 +90,7 @@ static bool parse_query(char *query, struct sw_buf *pairs)
 
 		if (*name == 0)
 			continue;
-		if (!percent_decode(name, true) || (value != NULL && !percent_decode(value, true)))
+		if (!decode_query_word(name) || (value != NULL && !decode_query_word(value)))
 			return false;
 		sw_buf_addf(pairs, "%s%c%s%c", name, 0, value != NULL ? value : "", 0);
 	}
@@ -120,7 +107,7 @@ static int finish_head(struct http_parser *p, struct sw_error *err)
 			       p->llhttp.http_major, p->llhttp.http_minor);
 	if (path == NULL || path[0] != '/')
 		return sw_fail(err, SW_EINVAL, "expected a path that begins with /");
-	if (!percent_decode(path, false) || !parse_query(query, &h->query))
+	if (!sw_percent_decode(path) || !parse_query(query, &h->query))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid URL escape: expected a code from %%01 to %%ff");
 	h->method = llhttp_method_name(p->llhttp.method);

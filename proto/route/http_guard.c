@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/text.h"
 #include "proto/msg.h"
 #include "proto/route/http_route.h"
 
@@ -95,13 +96,15 @@ static char *read_user(const char *line)
 int http_parse_users(const uint8_t *data, size_t n, char ***ret, struct sw_error *err)
 {
 	sw_autostrv char **users = NULL;
+	sw_autofree char *text = NULL;
 	size_t n_bytes = 0;
 
-	if (n > HTTP_USERS_MAX_BYTES || (n > 0 && memchr(data, 0, n) != NULL))
+	if (n > HTTP_USERS_MAX_BYTES ||
+	    sw_text_decode(n > 0 ? (const char *)data : "", n, &text, &n, err) != 0 ||
+	    strlen(text) != n)
 		return sw_fail(err, SW_EINVAL, "expected text of at most %d bytes",
 			       HTTP_USERS_MAX_BYTES);
-	sw_autofree char *text = sw_strndup(n > 0 ? (const char *)data : "", n);
-	const char *p = sw_skip_prefix(text, "\xef\xbb\xbf") ?: text;
+	const char *p = text;
 
 	for (unsigned number = 1; *p != 0; number++) {
 		size_t len = strcspn(p, "\n");

@@ -3,35 +3,22 @@
  * error codes to our own error codes.
  */
 #include "base/mem.h"
+#include "base/percent.h"
 #include "base/str.h"
 #include "proto/rpc/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/*
- * Encodes grpc-message. Each '%', and each byte that is not printable ASCII, becomes %XX.
- */
+/* A space is escaped too, because HTTP/2 forbids one at either end of a header's value. */
+static bool is_plain_in_message(unsigned char byte)
+{
+	return byte > ' ' && byte <= '~' && byte != '%';
+}
+
 char *grpc_message_encode(const char *msg)
 {
-	static const char hex[] = "0123456789ABCDEF";
-	size_t msg_len = strlen(msg), out_len = 0;
-	char *out = sw_alloc(3 * msg_len + 1);
-
-	for (size_t i = 0; i < msg_len; i++) {
-		unsigned char c = (unsigned char)msg[i];
-		/* HTTP/2 forbids a space at either end of a header's value. */
-		bool is_outer_space = c == ' ' && (i == 0 || i == msg_len - 1);
-
-		if (c >= 0x20 && c <= 0x7e && c != '%' && !is_outer_space) {
-			out[out_len++] = (char)c;
-			continue;
-		}
-		out[out_len++] = '%';
-		out[out_len++] = hex[c >> 4];
-		out[out_len++] = hex[c & 15];
-	}
-	return out;
+	return sw_percent_encode(msg, is_plain_in_message);
 }
 
 /*
@@ -40,19 +27,9 @@ char *grpc_message_encode(const char *msg)
  */
 char *grpc_message_decode(const char *p, size_t n)
 {
-	char *out = sw_alloc(n + 1);
-	size_t out_len = 0;
+	char *out = sw_strndup(p, n);
 
-	for (size_t i = 0; i < n; i++) {
-		char c;
-
-		if (p[i] == '%' && i + 2 < n && sw_unhex(p + i + 1, 1, &c) && c != 0) {
-			out[out_len++] = c;
-			i += 2;
-		} else if (p[i] != 0) {
-			out[out_len++] = p[i];
-		}
-	}
+	sw_percent_decode(out);
 	return out;
 }
 

@@ -8,6 +8,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <mntent.h>
 #include <stdio.h>
 #include <sys/syscall.h>
 
@@ -57,40 +59,40 @@ static bool is_network_fs(const char *type)
 	return false;
 }
 
-enum rt_locality rt_path_locality(const char *path, char *mountinfo)
+enum rt_locality rt_path_locality(const char *path, char *mounts)
 {
 	enum rt_locality locality = RT_PATH_LOCAL;
 	bool has_network_mount = false;
 	size_t longest_match_len = 0;
+	FILE *table = fmemopen(mounts, strlen(mounts) + 1, "r");
+	char line[3 *
+		  PATH_MAX]; /* the rest of a longer line is among the options, and is skipped */
 
-	/* Lines have the form "36 35 98:0 /root /mount/point options - type source options". */
-	for (char *save = NULL, *line = strtok_r(mountinfo, "\n", &save); line != NULL;
-	     line = strtok_r(NULL, "\n", &save)) {
-		const char *dash = strstr(line, " - ");
-		char mount_point[4096];
-
-		if (dash == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) != 1)
+	if (table == NULL)
+		return RT_PATH_REMOTE;
+	for (struct mntent m; getmntent_r(table, &m, line, sizeof line) != NULL;) {
+		has_network_mount = has_network_mount || is_network_fs(m.mnt_type);
+		if (*m.mnt_dir != '/' || !is_at_or_below(path, m.mnt_dir) ||
+		    strlen(m.mnt_dir) < longest_match_len)
 			continue;
-		has_network_mount = has_network_mount || is_network_fs(dash + 3);
-		if (!is_at_or_below(path, mount_point) || strlen(mount_point) < longest_match_len)
-			continue;
-		longest_match_len = strlen(mount_point);
-		locality = is_network_fs(dash + 3) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
+		longest_match_len = strlen(m.mnt_dir);
+		locality = is_network_fs(m.mnt_type) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
 	}
+	fclose(table);
 	return locality == RT_PATH_LOCAL && has_network_mount ? RT_PATH_MAYBE_REMOTE : locality;
 }
 
 char *rt_container_read_file(const struct rt_container *c, int root_fd, const char *path)
 {
-	sw_autofree char *mountinfo_path = sw_asprintf("/proc/%d/mountinfo", (int)c->pid);
-	sw_autofree char *mountinfo = NULL;
+	sw_autofree char *mounts_path = sw_asprintf("/proc/%d/mounts", (int)c->pid);
+	sw_autofree char *mounts = NULL;
 	struct sw_error ignored;
 	char *text = NULL;
 	enum rt_locality locality;
 
-	if (sw_read_file(mountinfo_path, TEXT_FILE_MAX_BYTES, &mountinfo, NULL, &ignored) < 0)
+	if (sw_read_file(mounts_path, TEXT_FILE_MAX_BYTES, &mounts, NULL, &ignored) < 0)
 		return sw_strdup("");
-	locality = rt_path_locality(path, mountinfo);
+	locality = rt_path_locality(path, mounts);
 	/* Follow symbolic links only if they can't lead to a network file system. */
 	if (locality != RT_PATH_REMOTE)
 		text = sw_read_regular_file(root_fd, path,

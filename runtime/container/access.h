@@ -28,7 +28,7 @@ enum rt_locality {
 	RT_PATH_REMOTE,
 };
 /**
- * Determines whether `path` is on a network file system. `mountinfo` holds the text of
- * /proc/PID/mountinfo, and is overwritten during parsing. This function does no I/O.
+ * Determines whether `path` is on a network file system. `mounts` holds the text of
+ * /proc/PID/mounts. This function does no I/O.
  */
-enum rt_locality rt_path_locality(const char *path, char *mountinfo);
+enum rt_locality rt_path_locality(const char *path, char *mounts);

@@ -235,16 +235,21 @@ static void configure_file_body(const struct img_registry *r, struct registry_fi
 	r->lib->easy_setopt(r->curl, CURLOPT_SEEKDATA, body);
 }
 
-char *img_url_host(const char *url)
+char *img_url_host(const struct img_registry *r, const char *url)
 {
-	const char *start = strstr(url, "://"), *at_sign;
-	size_t n;
+	CURLU *parsed = r->lib->url();
+	char *host = NULL, *port = NULL;
 
-	start = start != NULL ? start + 3 : url;
-	n = strcspn(start, "/?#");
-	at_sign = memrchr(start, '@', n);
-	return at_sign != NULL ? sw_strndup(at_sign + 1, n - (size_t)(at_sign + 1 - start))
-			       : sw_strndup(start, n);
+	if (r->lib->url_set(parsed, CURLUPART_URL, url, CURLU_GUESS_SCHEME) == CURLUE_OK) {
+		r->lib->url_get(parsed, CURLUPART_HOST, &host, 0);
+		r->lib->url_get(parsed, CURLUPART_PORT, &port, 0);
+	}
+	char *text = sw_asprintf("%s%s%s", host ?: "", port != NULL ? ":" : "", port ?: "");
+
+	r->lib->free(host);
+	r->lib->free(port);
+	r->lib->url_cleanup(parsed);
+	return text;
 }
 
 static CURLcode registry_on_ssl_ctx(CURL *handle, void *ssl_ctx, void *certs)
@@ -260,8 +265,8 @@ static CURLcode registry_on_ssl_ctx(CURL *handle, void *ssl_ctx, void *certs)
  */
 static int configure_certs(struct img_registry *r, const char *url, struct sw_error *err)
 {
-	sw_autofree char *host = img_url_host(url),
-			 *registry_host = img_url_host(r->urls[r->url_index]);
+	sw_autofree char *host = img_url_host(r, url),
+			 *registry_host = img_url_host(r, r->urls[r->url_index]);
 	const char *const hosts[] = {host, r->url_index >= r->first_origin_index ? r->domain
 										 : registry_host};
 	int rc = 0;

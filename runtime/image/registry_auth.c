@@ -178,8 +178,8 @@ static char *foreign_url(const struct registry_call *c)
 	if (n_redirects == 0)
 		return NULL;
 	r->lib->easy_getinfo(r->curl, CURLINFO_EFFECTIVE_URL, &final_url);
-	requested_host = img_url_host(c->url);
-	final_host = img_url_host(final_url ?: "");
+	requested_host = img_url_host(c->registry, c->url);
+	final_host = img_url_host(c->registry, final_url ?: "");
 	return strcasecmp(requested_host, final_host) != 0 ? sw_strdup(final_url ?: "") : NULL;
 }
 
@@ -190,7 +190,8 @@ static char *foreign_url(const struct registry_call *c)
 static int request_from_foreign_host(struct registry_call *c, const char *url, const char *accept,
 				     int64_t offset, struct sw_error *err)
 {
-	sw_autofree char *host = img_url_host(url), *scope = NULL, *token = NULL, *header = NULL;
+	sw_autofree char *host = img_url_host(c->registry, url), *scope = NULL, *token = NULL,
+			 *header = NULL;
 	const char *original_url = c->url;
 	int rc;
 
@@ -270,7 +271,7 @@ static int request_with_login(struct registry_call *c, const char *accept, int64
 			      struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
-	sw_autofree char *host = img_url_host(c->url);
+	sw_autofree char *host = img_url_host(c->registry, c->url);
 	sw_autofree char *server =
 		sw_asprintf("%.*s://%s", (int)strcspn(c->url, ":"), c->url, host);
 

@@ -110,4 +110,4 @@ int img_registry_wait(const struct registry_call *c, struct sw_error *err) SW_MU
 int img_registry_finish_wait(struct img_registry *r, struct sw_error *err) SW_MUST_CHECK;
 void img_registry_end_outage(struct img_registry *r);
 /** Returns "reg:5000" for "https://user@reg:5000/v2/". The caller frees the result. */
-char *img_url_host(const char *url);
+char *img_url_host(const struct img_registry *r, const char *url);

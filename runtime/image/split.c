@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"
+#include "base/ordered_map.h"
 #include "base/portable.h"
 #include "base/str.h"
 #include "runtime/image/unpack.h"
@@ -31,52 +32,15 @@ enum { RECORD_RAW = 'R', RECORD_FILE = 'F', RECORD_UNSUPPORTED = 'X' };
 
 /* ---- a set of hashed paths, for detecting duplicates ---- */
 
-struct hash_set { /* open addressing; 0 marks an empty slot */
-	uint64_t *hashes;
-	size_t count, cap;
-};
-
-/* Returns false if the hash is already in the set. There must be an empty slot. */
-static bool hash_set_insert(struct hash_set *s, uint64_t h)
-{
-	size_t i;
-
-	if (h == 0) /* 0 marks an empty slot */
-		h = 1;
-	for (i = h & (s->cap - 1); s->hashes[i] != 0; i = (i + 1) & (s->cap - 1))
-		if (s->hashes[i] == h)
-			return false;
-	s->hashes[i] = h;
-	s->count++;
-	return true;
-}
-
 /* Returns false if the path is already in the set. */
-static bool hash_set_add_path(struct hash_set *s, const char *path)
+static bool add_path(struct ordered_map *set, const char *path)
 {
-	if (s->count * 2 >= s->cap) {
-		struct hash_set larger = {.cap = s->cap > 0 ? s->cap * 2 : 1024};
-
-		larger.hashes = sw_new_n(uint64_t, larger.cap);
-		for (size_t i = 0; i < s->cap; i++)
-			if (s->hashes[i] != 0)
-				hash_set_insert(&larger, s->hashes[i]);
-		free(s->hashes);
-		*s = larger;
-	}
-	return hash_set_insert(s, sw_hash_str(path));
+	return ordered_map_set(set, ordered_map_id_key(sw_hash_str(path)), set) == NULL;
 }
 
-static bool hash_set_has_path(const struct hash_set *s, const char *path)
+static bool has_path(const struct ordered_map *set, const char *path)
 {
-	uint64_t h = sw_hash_str(path) ?: 1;
-
-	if (s->cap == 0)
-		return false;
-	for (size_t i = h & (s->cap - 1); s->hashes[i] != 0; i = (i + 1) & (s->cap - 1))
-		if (s->hashes[i] == h)
-			return true;
-	return false;
+	return ordered_map_has(set, ordered_map_id_key(sw_hash_str(path)));
 }
 
 /* ---- writing a split file ---- */
@@ -114,22 +78,22 @@ struct img_split {
 	struct sw_buf raw; /* archive bytes collected for the next raw record (split.h) */
 	enum parse_state state;
 	unsigned char header[BLOCK_BYTES];
-	size_t header_len;          /* bytes of `header` received so far */
-	uint64_t remaining_bytes;   /* left in the current payload or padding */
-	uint64_t padding_bytes;     /* the padding after the current payload */
-	char metadata_type;         /* the tar type of the METADATA payload, such as 'x' or 'L' */
-	struct sw_buf metadata;     /* the bytes of that payload received so far */
-	char *next_path;            /* overrides the path of the next entry, unless NULL */
-	int64_t next_size;          /* overrides the size of the next entry, unless -1 */
-	bool next_is_sparse;        /* the next entry is a sparse file */
-	bool sparse_map_continues;  /* the next block lists more of a sparse file's holes */
-	bool cannot_rebuild;        /* the archive uses an unsupported feature, or is invalid */
-	int write_errno;            /* errno of a failed write */
-	struct hash_set seen_paths; /* for detecting duplicates */
+	size_t header_len;         /* bytes of `header` received so far */
+	uint64_t remaining_bytes;  /* left in the current payload or padding */
+	uint64_t padding_bytes;    /* the padding after the current payload */
+	char metadata_type;        /* the tar type of the METADATA payload, such as 'x' or 'L' */
+	struct sw_buf metadata;    /* the bytes of that payload received so far */
+	char *next_path;           /* overrides the path of the next entry, unless NULL */
+	int64_t next_size;         /* overrides the size of the next entry, unless -1 */
+	bool next_is_sparse;       /* the next entry is a sparse file */
+	bool sparse_map_continues; /* the next block lists more of a sparse file's holes */
+	bool cannot_rebuild;       /* the archive uses an unsupported feature, or is invalid */
+	int write_errno;           /* errno of a failed write */
+	struct ordered_map seen_paths; /* for detecting duplicates */
 	/* If this is set, the archive is only listed (img_split_list), and nothing is written. */
 	img_split_entry_fn on_entry;
 	void *ctx;
-	struct hash_set listed_dirs, listed_others;
+	struct ordered_map listed_dirs, listed_others;
 };
 
 static void write_compressed(struct img_split *s, const void *p, size_t n, ZSTD_EndDirective mode)
@@ -301,7 +265,7 @@ static void handle_file(struct img_split *s, int64_t size)
 
 	/* Content without a name gets no record, because a reader would take that for damage. */
 	if (!tar_normalize_name(path, normalized) || (*normalized == 0 && size > 0) ||
-	    !hash_set_add_path(&s->seen_paths, normalized))
+	    !add_path(&s->seen_paths, normalized))
 		s->cannot_rebuild = true;
 	/* A sparse entry's payload is not the file's content, so the split file keeps it. */
 	if (size > 0 && !s->cannot_rebuild && !s->next_is_sparse && s->on_entry == NULL)
@@ -316,14 +280,13 @@ static bool claim_path(struct img_split *s, char *path, bool is_dir)
 {
 	for (char *slash = path; (slash = strchr(slash, '/')) != NULL; *slash++ = '/') {
 		*slash = 0;
-		if (hash_set_has_path(&s->listed_others, path))
+		if (has_path(&s->listed_others, path))
 			return false;
 	}
 	if (!is_dir)
-		return hash_set_add_path(&s->listed_others, path) &&
-		       !hash_set_has_path(&s->listed_dirs, path);
-	hash_set_add_path(&s->listed_dirs, path);
-	return !hash_set_has_path(&s->listed_others, path);
+		return add_path(&s->listed_others, path) && !has_path(&s->listed_dirs, path);
+	add_path(&s->listed_dirs, path);
+	return !has_path(&s->listed_others, path);
 }
 
 static void list_entry(struct img_split *s, char type, uint64_t size)
@@ -484,9 +447,9 @@ static void split_free(struct img_split *s)
 	sw_buf_fini(&s->raw);
 	sw_buf_fini(&s->metadata);
 	free(s->next_path);
-	free(s->seen_paths.hashes);
-	free(s->listed_dirs.hashes);
-	free(s->listed_others.hashes);
+	ordered_map_fini(&s->seen_paths);
+	ordered_map_fini(&s->listed_dirs);
+	ordered_map_fini(&s->listed_others);
 	free(s->path);
 	free(s);
 }

@@ -84,16 +84,17 @@ static void an_older_client_is_known_behind_a_follower_of_the_previous_release(v
 
 static int set_up(void **state)
 {
-	int rc = setup(state);
-
-	w = *state;
-	return rc;
+	(void)state;
+	w = world_new();
+	return 0;
 }
 
 static int tear_down(void **state)
 {
-	msg_cleanup(&reply);
-	return teardown(state);
+	(void)state;
+	world_free(w);
+	msg_free((ProtobufCMessage *)take_ptr(&reply));
+	return 0;
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

@@ -600,10 +600,10 @@ static void timeouts_are_parsed_and_status_texts_are_percent_encoded(void **stat
 		assert_int_equal(ms, timeouts[i].ms);
 	}
 	status_text = grpc_message_encode("50% \n\xc3\xa4~");
-	assert_string_equal(status_text, "50%25 %0A%C3%A4~");
+	assert_string_equal(status_text, "50%25%20%0A%C3%A4~");
 	free(status_text);
 	status_text = grpc_message_encode(" a b: ");
-	assert_string_equal(status_text, "%20a b:%20");
+	assert_string_equal(status_text, "%20a%20b:%20");
 	free(status_text);
 	status_text = grpc_message_decode("50%25 %0A%C3%A4%zz%4", 20);
 	assert_string_equal(status_text, "50% \n\xc3\xa4%zz%4");

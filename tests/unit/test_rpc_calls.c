@@ -218,7 +218,7 @@ static void extreme_header_values_are_converted_correctly(void **state)
 		const char *text;
 	} timeouts[] = {{99999999, "99999999m"}, {100000000, "100000S"}, {UINT64_MAX, "99999999S"}};
 	sw_autofree char *truncated = grpc_message_decode("a%41", 3),
-			 *with_nul = grpc_message_decode("a%00\0b", 6);
+			 *with_nul = grpc_message_decode("a%00b", 5);
 	char text[16];
 	uint64_t ms;
 

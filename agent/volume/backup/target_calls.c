@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/outside.h"
+#include "base/percent.h"
 #include "base/rand.h"
 #include "base/str.h"
 #include "proto/backup/backup_retention.h"
@@ -81,7 +82,7 @@ static int list(struct restic_call *call, const struct restic *r, struct sw_erro
 {
 	const Pb__ResticRequest *request = call->request;
 	sw_auto(backup_history) struct backup_history h = {0};
-	sw_autofree char *project = key_encode(request->project);
+	sw_autofree char *project = sw_url_encode(request->project);
 	sw_autostrv char **filters = NULL;
 	int rc;
 

@@ -8,6 +8,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/utf8.h"
 
 enum { PATTERN_MAX_BYTES = 4096 };
 
@@ -47,17 +48,9 @@ struct bld_glob {
 /* Decodes one UTF-8 character and advances *s. An invalid byte counts as one character. */
 static uint32_t next_char(const char **s)
 {
-	const unsigned char *u = (const unsigned char *)*s;
-	size_t len = u[0] < 0x80 ? 1 : u[0] >= 0xf0 ? 4 : u[0] >= 0xe0 ? 3 : u[0] >= 0xc0 ? 2 : 1;
-	uint32_t c = len == 1 ? u[0] : u[0] & (0xffu >> (len + 1));
+	size_t len;
+	uint32_t c = sw_utf8_first(*s, &len);
 
-	for (size_t i = 1; i < len; i++) {
-		if ((u[i] & 0xc0) != 0x80) {
-			(*s)++;
-			return u[0];
-		}
-		c = c << 6 | (u[i] & 0x3f);
-	}
 	*s += len;
 	return c;
 }

@@ -9,6 +9,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/utf8.h"
 
 enum { STEPS_MAX = 20000000, RESULT_MAX_BYTES = 1 << 20 };
 /* The wildcards. Their values lie beyond the last Unicode code point. */
@@ -30,34 +31,16 @@ struct matcher {
 	uint64_t n_steps;
 };
 
-/* Decodes one character of s; *ret_len is set to its length in bytes, at least 1. */
-static uint32_t decode_char(const char *s, size_t *ret_len)
-{
-	const unsigned char *u = (const unsigned char *)s;
-	size_t len = u[0] < 0x80 ? 1 : u[0] >= 0xf0 ? 4 : u[0] >= 0xe0 ? 3 : u[0] >= 0xc0 ? 2 : 1;
-	uint32_t c = len == 1 ? u[0] : u[0] & (0xffu >> (len + 1));
-
-	for (size_t i = 1; i < len; i++) {
-		if ((u[i] & 0xc0) != 0x80) {
-			*ret_len = 1;
-			return u[0];
-		}
-		c = c << 6 | (u[i] & 0x3f);
-	}
-	*ret_len = len;
-	return c;
-}
-
 static struct decoded_text decode_text(const char *s, bool is_pattern)
 {
 	struct decoded_text t = {sw_new_n(uint32_t, strlen(s) + 1), 0};
 
 	while (*s != 0) {
 		size_t len;
-		uint32_t c = decode_char(s, &len);
+		uint32_t c = sw_utf8_first(s, &len);
 
 		if (is_pattern && c == '\\' && s[1] != 0)
-			c = decode_char(++s, &len);
+			c = sw_utf8_first(++s, &len);
 		else if (is_pattern && c == '*')
 			c = ANY_STRING;
 		else if (is_pattern && c == '?')
@@ -153,7 +136,7 @@ static size_t byte_offset(const char *s, size_t n)
 	size_t offset = 0, len;
 
 	while (n-- > 0) {
-		decode_char(s + offset, &len);
+		sw_utf8_first(s + offset, &len);
 		offset += len;
 	}
 	return offset;
@@ -215,7 +198,7 @@ int bld_pattern_replace(const char *value, const char *pattern, const char *repl
 			stop_replacing = !replace_all;
 			continue;
 		}
-		decode_char(cursor, &len);
+		sw_utf8_first(cursor, &len);
 		sw_buf_add(&out, cursor, len);
 		cursor += len;
 		i++;

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "base/percent.h"
 #include "base/portable.h"
 #include "base/str.h"
 
@@ -32,23 +33,6 @@ bool bld_url_is_git(const char *text)
 	       is_scp_address(text) || (bld_url_is_http(text) && sw_ends_with(remote, ".git"));
 }
 
-/* Works in place. A malformed escape stays as it is, and so does %00, which would end the text. */
-static void decode_percent_escapes(char *text)
-{
-	char *out = text;
-
-	for (const char *in = text; *in != 0; in++) {
-		char byte = 0;
-
-		if (*in == '%' && strnlen(in, 3) == 3 && sw_unhex(in + 1, 1, &byte) && byte != 0)
-			in += 2;
-		else
-			byte = *in;
-		*out++ = byte;
-	}
-	*out = 0;
-}
-
 /* A field can be set once, so a URL that names two refs is refused instead of one being ignored. */
 static int apply_parameter(char *pair, struct bld_git_url *url, struct sw_error *err)
 {
@@ -59,7 +43,7 @@ static int apply_parameter(char *pair, struct bld_git_url *url, struct sw_error 
 		     {"tag=", "refs/tags/", &url->ref}, {"subdir=", "", &url->subdir},
 		     {"checksum=", "", &url->checksum}, {"commit=", "", &url->checksum}};
 
-	decode_percent_escapes(pair);
+	sw_percent_decode(pair);
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
 		const char *value = sw_skip_prefix(pair, texts[i].key);
 
@@ -133,7 +117,7 @@ char *bld_url_file_name(const char *url)
 	sw_autofree char *path = sw_strndup(start, strcspn(start, "?#")), *clean = NULL;
 
 	/* Decoding comes first, so that an escaped "/" or ".." can't end up in the name. */
-	decode_percent_escapes(path);
+	sw_percent_decode(path);
 	clean = sw_path_clean_absolute(path);
 	return sw_strdup(clean[1] != 0 ? sw_basename(clean) : "__unnamed__");
 }

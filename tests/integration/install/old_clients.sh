@@ -19,7 +19,7 @@ cluster_status() { despite_alerts ctl n1 status; }
 
 start_lab 2 2
 check "n1 leads" output_is n1 current_leader
-check "a key for CI names only the follower" ctl n1 operator create ci --project shop --manager 192.168.77.2:2377 -o "$work_dir/ci.ctx"
+check "a key for CI names only the follower" ctl n1 operator create ci --project shop --address 192.168.77.2 -o "$work_dir/ci.ctx"
 check "a laptop has a key" ctl n1 operator create ann -o "$work_dir/ann.ctx"
 
 echo "== the previous release's client"
