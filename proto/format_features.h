@@ -12,6 +12,8 @@
 /** Each value is the first format version that has the feature. */
 enum format_feature {
 	FEATURE_OMITTED_UPDATE_KEYS = FORMAT_VERSION(0, 7), /* UpdateConfig.omits_order */
+	FEATURE_RELEASE_HEADERS =
+		FORMAT_VERSION(0, 7), /* forwarded in user-agent, and read in server */
 };
 
 static inline bool format_has(uint32_t format, enum format_feature feature)

@@ -3,6 +3,7 @@
 #include "base/str.h"
 #include "manager/control/internal.h"
 #include "proto/deploy/plan.h"
+#include "proto/format_features.h"
 #include "proto/methods.h"
 #include "proto/operator/client_release.h"
 
@@ -95,16 +96,10 @@ static const struct format_requirement *find_unknown_key(const struct store *s,
 	return row;
 }
 
-/*
- * The first release that forwards a call under its caller's release, and that warns by itself of a
- * newer cluster. The function below goes when the release before it is no longer supported.
- */
-enum { FIRST_RELEASE_WITH_HEADERS = FORMAT_VERSION(0, 7) };
-
+/* Release 0.6 does not warn by itself, and its followers forward calls under their own release. */
 static int stand_in_for_headers(uint32_t release, const Pb__StackApplyRequest *r,
 				Pb__StackApplyReply *reply, struct sw_error *err)
 {
-	/* A follower of that release may have forwarded an older client's call under its own name. */
 	if (!r->dry_run && (r->risk_terms == NULL || !r->risk_terms->takes_backups))
 		return refuse("before 0.6", err);
 	plan_warn_about_command(reply, CLIENT_OUTDATED_WARNING, format_version_text(release).text,
@@ -131,6 +126,7 @@ int client_check_deploy(const struct store *s, const struct format_requirement *
 			"with " CLIENT_GET_COMMAND,
 			stack->name, format_version_text(row->min_version).text,
 			row->field ?: row->message->short_name, format_version_text(release).text);
-	return release < FIRST_RELEASE_WITH_HEADERS ? stand_in_for_headers(release, r, reply, err)
-						    : 0;
+	return !format_has(release, FEATURE_RELEASE_HEADERS)
+		       ? stand_in_for_headers(release, r, reply, err)
+		       : 0;
 }
