@@ -1,6 +1,6 @@
 sw_library(store DIR store DEPS base proto condition)
 sw_library(overview DIR overview DEPS deploy store sched groups sites)
-sw_library(data DIR data DEPS deploy store)
+sw_library(data DIR data DEPS deploy store pki)
 sw_library(sched DIR sched DEPS store data)
 sw_library(orch DIR orch DEPS store)
 sw_library(groups DIR volumes DEPS deploy store sched)

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "base/trouble.h"
+#include "manager/leader/upgrade.h"
 #include "manager/raft_id.h"
 #include "manager/store/access.h"
 #include "proto/format_version.h"
@@ -109,7 +110,7 @@ static void proposal_on_result(void *arg, int status, uint64_t index)
 	proposal_finish(p, err.code, &err);
 }
 
-static void proposal_on_too_big(void *arg, int rc)
+static void proposal_on_refused(void *arg, int rc)
 {
 	struct proposal *p = arg;
 	struct sw_error err;
@@ -131,7 +132,9 @@ void manager_propose(void *arg, const struct store_tx *tx,
 	p->started_ns = uv_hrtime();
 	p->size = store_tx_pack(tx, &bytes);
 	if (p->size > CONSENSUS_MAX_ENTRY_BYTES)
-		manager_defer(m, proposal_on_too_big, p, SW_ETOOBIG);
+		manager_defer(m, proposal_on_refused, p, SW_ETOOBIG);
+	else if (upgrade_holds_back(tx))
+		manager_defer(m, proposal_on_refused, p, SW_EPRECOND);
 	else
 		consensus_propose(m->consensus, bytes, p->size, proposal_on_result, p);
 }
@@ -332,7 +335,6 @@ static int fsm_restore(void *arg, uint64_t index, const uint8_t *data, size_t n,
 static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
 	struct manager *m = arg;
-	struct sw_error err;
 
 	if (is_leader != m->is_leader)
 		sw_info(is_leader ? "leading" : "following", SW_ID("leader", leader_id));
@@ -344,10 +346,6 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->had_long_leaderless_period =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
-	/* The leader must support the cluster's format version. */
-	if (is_leader && format_check_cluster_not_too_old(oldest_supported_format,
-							  store_cluster(m->store), &err) != 0)
-		manager_fatal(m, &err);
 	if (is_leader && !m->is_leader) {
 		leader_begin_term(m->leader, sw_mono_ms());
 		/* After an upgrade, the managers take turns restarting. */

@@ -9,7 +9,8 @@
 #include "base/str.h"
 #include "manager/leader/liveness.h"
 #include "manager/store/reasons.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
+#include "proto/format_version.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/msg_escape.h"
@@ -45,7 +46,7 @@ struct recall {
 static bool is_down_and_silent(const Pb__Node *n)
 {
 	return n != NULL && n->state == PB__NODE_STATE__NODE_DOWN &&
-	       node_reason(n) == PB__NODE_REASON__NODE_SILENT;
+	       n->reason == PB__NODE_REASON__NODE_SILENT;
 }
 
 /* Whether every manager may have changed its address since `n` last had a session. */
@@ -68,12 +69,18 @@ static bool have_managers_moved(const struct store *s, const Pb__Node *n)
 static char *explain_silence(const struct store *s, const Pb__Node *n, const char *own_address,
 			     const Pb__RecallReply *reply, const struct sw_error *status)
 {
+	struct sw_error refusal;
+
 	if (reply != NULL && *reply->obstacle != 0) {
 		sw_autofree char *obstacle = sw_shorten(reply->obstacle, OBSTACLE_MAX_BYTES);
 
 		return sw_asprintf(NODE_SILENT_MESSAGE ", which is running and reports: %s",
 				   obstacle);
 	}
+	/* A restore lifts the format without its nodes, and the oldest agents name no obstacle. */
+	if (format_check_program_not_too_old(n->description->format_version, store_cluster(s),
+					     &refusal) != 0)
+		return sw_asprintf(NODE_SILENT_MESSAGE ", and %s", refusal.msg);
 	if (reply == NULL && strstr(status->msg, PKI_CLOCK_ADVICE) != NULL)
 		return sw_strdup(
 			NODE_SILENT_MESSAGE

@@ -21,7 +21,9 @@
 #include "base/str.h"
 #include "manager/data/newer_backups.h"
 #include "manager/leader/entry.h"
+#include "manager/leader/migrate.h"
 #include "manager/leader/pause.h"
+#include "manager/leader/upgrade.h"
 #include "manager/store/events.h"
 #include "manager/store/reasons.h"
 #include "manager/volumes/origin.h"
@@ -94,10 +96,11 @@ static void add_own_node(const struct manager *m, struct store_tx *tx)
 /* The original may still be running, as during a rehearsal, and its volume backups are not ours. */
 static void rename_backup_origin(const struct recovery *r, struct store_tx *tx)
 {
-	sw_autofree char *old = origin_of_cluster(r->store);
+	Pb__Cluster *c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(r->store)->id);
+	sw_autofree char *old = origin_of_cluster(c);
 	sw_autofree char *origin = backup_origin_after_restore(old, r->manager->node_id);
 
-	origin_store(tx, origin);
+	msg_set_str(&c->backup_origin, origin);
 }
 
 /*
@@ -112,6 +115,9 @@ static void recovery_on_new_raft_group(void *arg, uint64_t index)
 	struct store_iter it = {0};
 	size_t packed_len;
 
+	/* The stored nodes may never return, so this can't wait for their reports. */
+	upgrade_lift_to_floor(tx);
+	migrate_objects(&(struct migration){0}, tx, SIZE_MAX);
 	for (const struct store_object *object;
 	     (object = store_next(r->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *node = (const Pb__Node *)object;

@@ -62,7 +62,7 @@ static void record_outcome(const struct survey_call *call, const Pb__ResticReply
 	    !msg_equal(&target->spec->base, &call->spec->base))
 		return;
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
-	sw_autofree char *origin = origin_of_cluster(m->store);
+	sw_autofree char *origin = origin_of_cluster(store_cluster(m->store));
 
 	if (list != NULL) {
 		newer_backups_record_list(tx, target->id, origin, list);

@@ -70,21 +70,6 @@ int format_check_program_not_too_old(uint32_t newest_supported, const Pb__Cluste
 		       format_version_text(needed).text);
 }
 
-int format_check_cluster_not_too_old(uint32_t oldest_supported, const Pb__Cluster *cluster,
-				     struct sw_error *err)
-{
-	uint32_t version = format_version_of_cluster(cluster);
-
-	if (cluster == NULL || version >= oldest_supported)
-		return 0;
-	return sw_fail(err, SW_EPRECOND,
-		       "the cluster's format version %s is too old for this release: "
-		       "install release %s on all nodes first, "
-		       "then run \"swarmctl update --data-format-upgrade now\"",
-		       format_version_text(version).text,
-		       format_version_text(oldest_supported).text);
-}
-
 int format_check_for_client(uint32_t version, struct sw_error *err)
 {
 	if (version >= oldest_supported_format)

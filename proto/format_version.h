@@ -67,9 +67,3 @@ int format_check_for_client(uint32_t version, struct sw_error *err) SW_MUST_CHEC
  */
 int format_check_program_not_too_old(uint32_t newest_supported, const Pb__Cluster *cluster,
 				     struct sw_error *err) SW_MUST_CHECK;
-/**
- * Returns SW_EPRECOND if the cluster is too old for a program. `oldest_supported` is the oldest
- * format version that the program supports.
- */
-int format_check_cluster_not_too_old(uint32_t oldest_supported, const Pb__Cluster *cluster,
-				     struct sw_error *err) SW_MUST_CHECK;

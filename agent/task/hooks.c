@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "proto/compose_rules.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "runtime/container/process.h"

@@ -4,8 +4,8 @@
 #include "base/clock.h"
 #include "base/str.h"
 #include "overlay/kernel/own_ipv6.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
+#include "proto/condition/texts.h"
 #include "runtime/container/connections.h"
 
 #include <sys/param.h>

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/task_state.h"
 
 /*

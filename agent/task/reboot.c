@@ -13,7 +13,7 @@
 #include "base/digest.h"
 #include "base/ordered_map.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 

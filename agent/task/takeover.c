@@ -4,7 +4,7 @@
 #include "agent/task/stopped.h"
 #include "base/clock.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 

@@ -37,7 +37,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "base/trouble.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/container.h"
 #include "proto/data/project_mount.h"
 #include "proto/grant.h"

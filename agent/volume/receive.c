@@ -14,7 +14,7 @@
 #include "base/fs.h"
 #include "base/rand.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 
 #include <errno.h>
 #include <fcntl.h>

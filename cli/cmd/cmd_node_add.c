@@ -7,7 +7,6 @@
 #include "cli/cmd/host_check.h"
 #include "cli/ssh/kept_release.h"
 #include "cli/ssh/remote.h"
-#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 
 enum { MAX_MANAGER_ADDRESSES = 16, POLL_MS = 250 };
@@ -166,8 +165,7 @@ static int is_manager_reached(struct cli *cli, uint64_t node_id, bool *ret, stru
 
 	*ret = false;
 	/* The manager that answers may not have heard of a node that has just joined. */
-	if (rc == SW_ENOTFOUND ||
-	    (rc == 0 && node_reason(node) == PB__NODE_REASON__NODE_UNREACHABLE))
+	if (rc == SW_ENOTFOUND || (rc == 0 && node->reason == PB__NODE_REASON__NODE_UNREACHABLE))
 		return 0;
 	rc = rc ?: cli_call_rpc(cli, METHOD_ClusterGet, &request.base, &cluster, err);
 	for (size_t i = 0; rc == 0 && i < cluster->n_managers; i++) {

@@ -49,7 +49,7 @@ static bool is_done(const Pb__Task *asked, const Pb__Task *t)
 static bool has_failed_to_start(const Pb__Task *t)
 {
 	return t != NULL && (t->state == PB__TASK_STATE__TASK_REJECTED ||
-			     task_reason(t) == PB__TASK_REASON__REASON_START_FAILED);
+			     t->reason == PB__TASK_REASON__REASON_START_FAILED);
 }
 
 int action_check(const char *service, const Pb__Task *asked, const struct object_list *tasks,

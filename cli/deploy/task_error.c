@@ -1,6 +1,6 @@
 #include "cli/deploy/task_error.h"
 
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 
 int task_error_set(const char *service, const char *message, struct sw_error *err)
 {

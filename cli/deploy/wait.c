@@ -22,7 +22,7 @@
 #include "cli/output/board.h"
 #include "cli/output/guard.h"
 #include "cli/output/human.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -97,7 +97,7 @@ static struct board_row progress_row(const struct waiter *w, const Pb__Service *
 	/* A check that has retries left is how most programs start. */
 	if (p.problem_task != NULL && !row.converged &&
 	    (!w->out->remarks.are_held || w->stdout_is_terminal ||
-	     task_reason(p.problem_task) != PB__TASK_REASON__REASON_HEALTH_CHECK))
+	     p.problem_task->reason != PB__TASK_REASON__REASON_HEALTH_CHECK))
 		row.reason = p.problem_task->message;
 	if (row.converged && w->stdout_is_terminal && wait_scope_awaits_stop(&w->scope, s))
 		row.reason = "an old task has yet to stop";

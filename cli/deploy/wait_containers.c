@@ -107,7 +107,7 @@ static enum verdict judge_hooks(const struct container_wait *w, const Pb__Servic
 	const Pb__Task *old = cli_find_by_id(w->before, t->id);
 
 	(void)s;
-	if (task_reason(t) == PB__TASK_REASON__REASON_HOOK_FAILED)
+	if (t->reason == PB__TASK_REASON__REASON_HOOK_FAILED)
 		return old != NULL && task_has_ended(old) ? IS_DONE : HAS_FAILED;
 	/* A program that exits takes its hooks with it. */
 	if (!is_newest || task_phase(t) >= PHASE_STOPPING ||

@@ -5,7 +5,7 @@
 #include "base/str.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/output/addresses.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/route/http_maintenance.h"
 #include "proto/route/http_status.h"

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/deploy/wait_http.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/route/http_maintenance.h"
 #include "proto/route/http_status.h"

@@ -278,7 +278,7 @@ static int fail(const struct reporter *out, const struct wait_scope *scope,
 		const struct condition *c = &unfinished[i].condition;
 		const Pb__Task *t = c->failure.task;
 
-		if (t != NULL && (task_reason(t) == PB__TASK_REASON__REASON_HOOK_FAILED ||
+		if (t != NULL && (t->reason == PB__TASK_REASON__REASON_HOOK_FAILED ||
 				  spec_pre_start_owner(c->service->spec) != NULL))
 			return task_error_set(spec_declared_name(c->service->spec), t->message,
 					      err);

@@ -3,7 +3,6 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
 #include "proto/container/grace_period.h"
 
 struct known_service {
@@ -151,9 +150,7 @@ struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Servi
 		await_dependencies(scope, &p);
 	of_blocker.start_is_enough = false; /* or else nothing would be waiting for it */
 	for (int i = 0; i < CHAIN_MAX && !p.condition.failure.is_present; i++) {
-		sw_autofree char *name = service_blocker_name(s);
-
-		s = name != NULL ? watch_service_named(scope->watch, name) : NULL;
+		s = *s->blocked_by != 0 ? watch_service_named(scope->watch, s->blocked_by) : NULL;
 		if (s == NULL)
 			break;
 		struct progress blocker = judge_alone(scope, s, &of_blocker);

@@ -12,7 +12,7 @@
 #include "cli/map/written.h"
 #include "cli/output/human.h"
 #include "cli/output/output.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/container/compose_container.h"
 #include "proto/container/container_options.h"
 #include "proto/container/restart_label.h"

@@ -16,9 +16,9 @@
 #include "manager/sched/holders.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/status.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/next_try.h"
 #include "proto/condition/task.h"
+#include "proto/condition/texts.h"
 #include "proto/container/device_request.h"
 #include "proto/msg.h"
 #include "proto/node/node_fault.h"
@@ -156,14 +156,14 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 	if (is_on_failed_disk(store, t))
 		return "its node, which cannot write to its disk (swarmctl status)";
 	if (t->desired == PB__TASK_STATE__TASK_READY && t->state <= PB__TASK_STATE__TASK_READY)
-		return task_reason(t) == PB__TASK_REASON__REASON_AWAITS_DEPENDENCY
+		return t->reason == PB__TASK_REASON__REASON_AWAITS_DEPENDENCY
 			       ? "the services that it depends on"
 			       : "its restart delay to elapse, or for the previous task to stop";
 	if (t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY && !task_is_left_unhealthy(t))
 		return "a replacement, because it is unhealthy";
 	if (task_container_phase(t) == CONTAINER_IS_RESTARTING)
 		return "its container to restart";
-	if (task_reason(t) == PB__TASK_REASON__REASON_PORT_CLOSED)
+	if (t->reason == PB__TASK_REASON__REASON_PORT_CLOSED)
 		return "its program to listen";
 	if (t->health == PB__TASK_HEALTH__HEALTH_STARTING || task_is_left_unhealthy(t))
 		return "its first successful health check";

@@ -6,8 +6,8 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
-#include "manager/control/backup/releases.h"
 #include "manager/data/history.h"
+#include "manager/data/release_spec.h"
 #include "manager/store/completion.h"
 #include "proto/condition/placeless.h"
 #include "proto/generation.h"
@@ -188,21 +188,6 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 }
 
 /*
- * Copies the data of a stored secret or config into `blob`. Pb__Secret and Pb__Config have the same
- * layout, so the cast works for both.
- */
-static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
-			 ProtobufCBinaryData *blob)
-{
-	const Pb__Secret *secret = (const Pb__Secret *)store_get(s, kind, id);
-
-	if (secret == NULL || secret->spec->data.len == 0)
-		return;
-	blob->len = secret->spec->data.len;
-	blob->data = sw_memdup(secret->spec->data.data, blob->len);
-}
-
-/*
  * Finds a generation by number. The number 0 means the previous generation, skipping any that
  * failed.
  */
@@ -250,15 +235,7 @@ int ctl_load_generation(const struct store *store, const Pb__Stack *stack, uint6
 
 	if (ctl_find_generation(store, stack, generation, &g, err) != 0)
 		return err->code;
-	Pb__StackSpec *spec = msg_clone_of(Pb__StackSpec, g->spec);
-
-	for (size_t i = 0; i < spec->n_secrets && i < g->n_secret_ids; i++)
-		restore_data(store, PB__KIND__KIND_SECRET, g->secret_ids[i],
-			     &spec->secrets[i]->data);
-	for (size_t i = 0; i < spec->n_configs && i < g->n_config_ids; i++)
-		restore_data(store, PB__KIND__KIND_CONFIG, g->config_ids[i],
-			     &spec->configs[i]->data);
-	*ret = spec;
+	*ret = release_load_spec(store, g);
 	*ret_stored = g;
 	return 0;
 }

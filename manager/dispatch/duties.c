@@ -167,7 +167,7 @@ static Pb__VolumeDuty *build_duty(const struct store *store, const Pb__VolumeGro
 	if (source != NULL && source->description != NULL)
 		duty->source_address = sw_asprintf("%s:%u", source->description->address,
 						   source->description->peer_port);
-	duty->backup_host = origin_of_cluster(store);
+	duty->backup_host = origin_of_cluster(store_cluster(store));
 	add_target(store, node_id, duty);
 	if (node_id == g->primary_id || node_id == standby_id)
 		add_link(store, node_id, node_id == standby_id ? g->primary_id : standby_id, duty);

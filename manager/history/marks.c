@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/monitor/history_figures.h"
 #include "proto/msg.h"
 

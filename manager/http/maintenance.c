@@ -39,8 +39,8 @@ static bool is_stuck(const Pb__Task *t)
 	enum task_phase phase = task_phase(t);
 
 	if (phase == PHASE_UNPLACED)
-		return task_reason(t) == PB__TASK_REASON__REASON_NO_NODE ||
-		       task_reason(t) == PB__TASK_REASON__REASON_NO_GRANT;
+		return t->reason == PB__TASK_REASON__REASON_NO_NODE ||
+		       t->reason == PB__TASK_REASON__REASON_NO_GRANT;
 	return phase < PHASE_STOPPING && (phase == PHASE_UNHEALTHY || task_is_crash_looping(t));
 }
 

@@ -16,6 +16,7 @@
 #include "manager/leader/deploy_order.h"
 #include "manager/leader/invariants.h"
 #include "manager/leader/liveness.h"
+#include "manager/leader/migrate.h"
 #include "manager/leader/propagation.h"
 #include "manager/leader/reports.h"
 #include "manager/leader/rotation.h"
@@ -26,7 +27,7 @@
 #include "manager/store/reasons.h"
 #include "manager/volumes/groups.h"
 #include "proto/cluster.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
@@ -74,6 +75,8 @@ struct leader {
 	struct address_owners *address_owners; /* resolves conflicts between node addresses */
 	struct claims claims;
 	struct deploy_order deploy_order;
+	struct migration migration;
+	struct migration migration_before_pass; /* it resumes here if the pass fails */
 	uint64_t history_due_ms; /* when the entries of removed projects are next looked at */
 	struct sw_rand rand;
 	struct reports *reports;
@@ -237,6 +240,7 @@ void leader_begin_term(struct leader *l, uint64_t mono_ms)
 	forget_reports_and_heartbeats(l);
 	deploy_order_forget(&l->deploy_order); /* other leaders may have taken deploys meanwhile */
 	l->is_leader = true;
+	l->migration = (struct migration){0};
 	l->has_urgent_reports = false;
 	abandon_pass(l);
 	l->mono_ms = mono_ms;
@@ -435,7 +439,7 @@ static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Nod
 		mark_address_conflict(tx, n, address_owner_id);
 	else if (alive && n->state != PB__NODE_STATE__NODE_READY)
 		mark_ready(l, tx, n->id);
-	else if (!alive && n->state == PB__NODE_STATE__NODE_READY)
+	else if (!alive && n->state == PB__NODE_STATE__NODE_READY && !upgrade_is_holding(l->store))
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, PB__NODE_REASON__NODE_SILENT,
 			       NODE_SILENT_MESSAGE);
 	else if (alive)
@@ -478,6 +482,31 @@ static bool violates_invariant(struct leader *l, const struct store_tx *tx)
 	return l->violation.rule != NULL;
 }
 
+/* Returns true if some changes had to be left for the next pass. */
+static bool make_decisions(struct leader *l, struct store_tx *tx)
+{
+	bool more_work = groups_run(l->groups, tx, l->max_changes);
+
+	/*
+	 * A task is cheapest if one pass creates and places it. If both kept the same pace, a backlog
+	 * would never shrink, and every later task would be written twice.
+	 */
+	more_work |= orch_run(l->orch, tx, &l->rand,
+			      l->has_backlog ? (l->max_changes + 1) / 2 : l->max_changes);
+	lasting_guards_follow_pass(tx);
+	left_behind_follow_pass(tx);
+	more_work |= sites_run(l->sites, tx, &l->rand, l->max_changes);
+	propagation_run(l->propagation, tx, l->mono_ms, l->max_changes);
+	l->has_backlog = allocator_run(l->allocator, tx, l->max_changes);
+	l->has_backlog |= sched_run(l->sched, tx, l->max_changes);
+	groups_follow_placements(l->groups, tx);
+	if (l->mono_ms >= l->history_due_ms) {
+		history_expire(tx);
+		l->history_due_ms = l->mono_ms + HISTORY_PERIOD_MS;
+	}
+	return more_work || l->has_backlog;
+}
+
 struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	struct store_tx *tx;
@@ -502,25 +531,12 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 		rotation_try_retire_former_ca(l->store, tx);
 		sw_account_switch(former);
 	}
-	more_work |= groups_run(l->groups, tx, l->max_changes);
-	/*
-	 * A task is cheapest if one pass creates and places it. If both kept the same pace, a backlog
-	 * would never shrink, and every later task would be written twice.
-	 */
-	more_work |= orch_run(l->orch, tx, &l->rand,
-			      l->has_backlog ? (l->max_changes + 1) / 2 : l->max_changes);
-	lasting_guards_follow_pass(tx);
-	left_behind_follow_pass(tx);
-	more_work |= sites_run(l->sites, tx, &l->rand, l->max_changes);
-	propagation_run(l->propagation, tx, mono_ms, l->max_changes);
-	l->has_backlog = allocator_run(l->allocator, tx, l->max_changes);
-	l->has_backlog |= sched_run(l->sched, tx, l->max_changes);
-	groups_follow_placements(l->groups, tx);
-	l->needs_pass = more_work || l->has_backlog || l->has_urgent_reports;
-	if (mono_ms >= l->history_due_ms) {
-		history_expire(tx);
-		l->history_due_ms = mono_ms + HISTORY_PERIOD_MS;
-	}
+	l->migration_before_pass = l->migration;
+	/* The decisions rest on committed objects, so they wait for a pass that migrates none. */
+	if (!upgrade_is_holding(l->store))
+		more_work |=
+			migrate_objects(&l->migration, tx, l->max_changes) || make_decisions(l, tx);
+	l->needs_pass = more_work || l->has_urgent_reports;
 	events_trim(tx); /* operators add events too, even if a pass has nothing else to do */
 	if (store_tx_is_empty(tx)) {
 		reports_finish_pass(l->reports, /* committed */ true);
@@ -570,6 +586,7 @@ void leader_finish_pass(struct leader *l, int rc)
 	plan_next_pass(l, rc);
 	reports_finish_pass(l->reports, rc == 0);
 	if (rc != 0) {
+		l->migration = l->migration_before_pass;
 		abandon_pass(l);
 		rescan_all(l);
 		l->has_urgent_reports |= reports_are_pending(l->reports);
@@ -604,6 +621,9 @@ uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint
 		return UINT64_MAX;
 	if (mono_ms < l->retry_at_ms)
 		return l->retry_at_ms - mono_ms;
+	/* What is due stays so until the hold ends, and must not make the leader spin. */
+	if (upgrade_is_holding(l->store))
+		return MAX_BATCH_DELAY_MS;
 	uint64_t propagation_remaining_ms = propagation_ms_until_due(l->propagation, mono_ms);
 	uint64_t wait_ms = ms_until_next_sweep(l, mono_ms);
 	int64_t due_wall_ms = orch_next_due_ms(l->orch),

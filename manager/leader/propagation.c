@@ -4,7 +4,6 @@
 #include "base/ordered_map.h"
 #include "base/str.h"
 #include "manager/leader/liveness.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
 #include "proto/route/http_route.h"
 
@@ -94,7 +93,7 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 static bool is_silent(const Pb__Node *n)
 {
 	return n != NULL && n->state == PB__NODE_STATE__NODE_DOWN &&
-	       node_reason(n) == PB__NODE_REASON__NODE_SILENT;
+	       n->reason == PB__NODE_REASON__NODE_SILENT;
 }
 
 /* Whether the task's fate is decided only when its node `n` returns. */

@@ -4,10 +4,10 @@
 #include "base/str.h"
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
+#include "manager/leader/migrate.h"
 #include "manager/store/events.h"
 #include "manager/store/reasons.h"
 #include "manager/store/task_requests.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
 #include "proto/container/grace_period.h"
 #include "proto/msg.h"
@@ -83,6 +83,7 @@ void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatu
 
 	report->node_id = node_id;
 	report->status = msg_clone_of(Pb__TaskStatus, s);
+	migrate_status(report->status);
 	add_report(r, ordered_map_pair_key(s->task_id, REPORT_STATUS), report);
 }
 
@@ -155,8 +156,7 @@ static void apply_stop(struct store_tx *tx, const Pb__Task *old, const Pb__TaskS
 	uint64_t done = s->request_done < serial ? s->request_done : serial;
 	/* A power failure may have cost the node its latest record. */
 	bool stopped = s->stopped || (old->stopped && done <= old->request_done &&
-				      (s->reason ?: legacy_task_reason(s->message)) ==
-					      PB__TASK_REASON__REASON_REBOOT);
+				      s->reason == PB__TASK_REASON__REASON_REBOOT);
 
 	if (done < old->request_done || (done == old->request_done && stopped == old->stopped) ||
 	    (stopped && !old->stopped && stoppable_service(tx, old) == NULL))

@@ -39,12 +39,77 @@ static uint32_t attainable_format_version(const struct store_tx *tx, const Pb__C
 	return common_version;
 }
 
+bool upgrade_is_holding(const struct store *s)
+{
+	return format_version_of_cluster(store_cluster(s)) < oldest_supported_format;
+}
+
+void upgrade_lift_to_floor(struct store_tx *tx)
+{
+	const struct store *s = store_tx_get_store(tx);
+
+	if (!upgrade_is_holding(s))
+		return;
+	Pb__Cluster *c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(s)->id);
+
+	c->format_version = oldest_supported_format;
+	c->next_format_version = 0;
+	c->format_upgrade_ms = 0;
+}
+
+/* A manager must be demoted before it can be removed. */
+static bool removes_or_demotes_node(const struct store_tx *tx)
+{
+	struct store_iter it = {0};
+
+	for (struct store_change c; store_tx_next_change(tx, PB__KIND__KIND_NODE, &it, &c);) {
+		const Pb__Node *old = (const Pb__Node *)c.old, *new = (const Pb__Node *)c.new;
+
+		if (new == NULL || (old != NULL && old->spec->role == PB__NODE_ROLE__MANAGER &&
+				    new->spec->role == PB__NODE_ROLE__WORKER))
+			return true;
+	}
+	return false;
+}
+
+int upgrade_check_write(const struct store_tx *tx, struct sw_error *err)
+{
+	if (!upgrade_is_holding(store_tx_get_store(tx)) || store_tx_is_empty(tx) ||
+	    removes_or_demotes_node(tx))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "the cluster takes no changes until all nodes have release %s or later: run "
+		       "\"swarmctl cluster upgrade\", or remove the nodes that are gone",
+		       format_version_text(oldest_supported_format).text);
+}
+
+bool upgrade_holds_back(const struct store_tx *tx)
+{
+	const int last_common_kind = PB__KIND__KIND_VOLUME_COPY; /* format 0.1 has no later one */
+
+	if (!upgrade_is_holding(store_tx_get_store(tx)))
+		return false;
+	for (int kind = last_common_kind + 1; kind < STORE_KIND_COUNT; kind++) {
+		struct store_iter it = {0};
+
+		for (struct store_change c; store_tx_next_change(tx, (Pb__Kind)kind, &it, &c);)
+			if (c.old == NULL)
+				return true;
+	}
+	return false;
+}
+
 void upgrade_format_when_due(struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(store_tx_get_store(tx));
 	uint32_t next = c != NULL ? attainable_format_version(tx, c) : 0;
 	Pb__Cluster *edited;
 
+	if (upgrade_is_holding(store_tx_get_store(tx))) {
+		if (next >= oldest_supported_format)
+			upgrade_lift_to_floor(tx);
+		return;
+	}
 	if (c == NULL || (next == c->next_format_version &&
 			  store_tx_now(tx) < upgrade_due_at_ms(store_tx_get_store(tx))))
 		return;

@@ -11,8 +11,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/reasons.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 
 enum {

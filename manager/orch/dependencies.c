@@ -12,8 +12,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/completion.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/task.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 
 static struct ordered_map_key dependents_key(const char *dependency_name, uint64_t service_id)
@@ -195,13 +195,8 @@ static const Pb__Service *find_root_blocker(const struct service_view *v, const 
 {
 	enum { CHAIN_MAX = 100 };
 
-	for (int i = 0; s != NULL && i < CHAIN_MAX; i++) {
-		sw_autofree char *name = service_blocker_name(s);
-
-		if (name == NULL)
-			break;
-		s = find_service(v, name);
-	}
+	for (int i = 0; s != NULL && *s->blocked_by != 0 && i < CHAIN_MAX; i++)
+		s = find_service(v, s->blocked_by);
 	return s;
 }
 

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "proto/backup/cluster_pause.h"
 #include "proto/condition/held.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/data/volume_group.h"
 
 enum { RECHECK_MS = 100 }; /* a hold is brief, so the group is polled rather than watched */

@@ -22,7 +22,7 @@ bool task_was_thwarted(const struct service_view *v, const Pb__Task *t)
 	/* The user of `run` follows one task, and would not see a second one do the work. */
 	if (v->service->one_off)
 		return false;
-	if (task_has_ended(t) && task_reason(t) == PB__TASK_REASON__REASON_NODE_FAULT)
+	if (task_has_ended(t) && t->reason == PB__TASK_REASON__REASON_NODE_FAULT)
 		return true;
 	return t->moving && t->running_ms == 0 && t->state != PB__TASK_STATE__TASK_COMPLETE &&
 	       task_is_on_failed_disk(v, t);

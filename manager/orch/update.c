@@ -28,9 +28,9 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/placeless.h"
 #include "proto/condition/task.h"
+#include "proto/condition/texts.h"
 #include "proto/local_data.h"
 #include "proto/msg.h"
 #include "proto/replacement.h"
@@ -393,8 +393,7 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 	if (current->home_node_id == old->node_id) /* it needs the old task's local data */
 		return !outlives_mistake(v, old, /* start_first */ false) &&
 		       !outlives_wait_for_home(v, current);
-	if (is_unschedulable(current) &&
-	    task_reason(current) == PB__TASK_REASON__REASON_AWAITS_ROOM)
+	if (is_unschedulable(current) && current->reason == PB__TASK_REASON__REASON_AWAITS_ROOM)
 		return true;
 	if (is_unschedulable(current))
 		return !is_on_draining_node(v, old) && !outlives_mistake(v, old, start_first) &&
@@ -551,7 +550,7 @@ static const char *describe_failure(const Pb__Task *t)
 	if (t == NULL)
 		return "a task did not start before the progress deadline";
 	/* The message would go on to announce a restart that the end of the update may prevent. */
-	if (task_reason(t) == PB__TASK_REASON__REASON_AWAITS_RESTART && *t->last_exit != 0)
+	if (t->reason == PB__TASK_REASON__REASON_AWAITS_RESTART && *t->last_exit != 0)
 		return t->last_exit;
 	if (t->message[0] != 0)
 		return t->message;

@@ -72,9 +72,7 @@ static void announce(struct round *r, const char *action, Pb__Alert *alert, cons
  */
 static bool is_news(const Pb__Problem *p, const Pb__Problem *announced)
 {
-	bool has_other_code = *announced->code != 0 && !sw_streq(p->code, announced->code);
-
-	return p->kind < announced->kind || has_other_code ||
+	return p->kind < announced->kind || !sw_streq(p->code, announced->code) ||
 	       ((p->service_id != 0 || p->node_id != 0) && !sw_streq(p->title, announced->title));
 }
 
@@ -91,11 +89,6 @@ static void consider_problem(struct round *r, const Pb__Problem *p)
 	} else if (old != NULL && is_news(p, old->problem) &&
 		   is_due(r, p->key, sw_hash_str(p->title) + p->kind)) {
 		announce(r, "change", store_tx_edit(r->tx, PB__KIND__KIND_ALERT, p->key), p);
-	} else if (old != NULL && *old->problem->code == 0) {
-		/* The alert began under an earlier release. That it has a code now is no news. */
-		alert = store_tx_edit(r->tx, PB__KIND__KIND_ALERT, p->key);
-		msg_set_str(&alert->problem->code, p->code);
-		alert->problem->is_remark = p->is_remark;
 	}
 }
 

@@ -11,8 +11,8 @@
 #include "manager/overview/tally.h"
 #include "proto/cluster.h"
 #include "proto/condition/findings.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/sentences.h"
+#include "proto/condition/texts.h"
 #include "proto/node/node_fault.h"
 
 /**
@@ -64,12 +64,12 @@ static inline bool node_is_down(const Pb__Node *n)
 
 static inline bool node_has_clone(const Pb__Node *n)
 {
-	return node_reason(n) == PB__NODE_REASON__NODE_CLONED;
+	return n->reason == PB__NODE_REASON__NODE_CLONED;
 }
 
 static inline bool node_is_unreachable(const Pb__Node *n)
 {
-	return node_reason(n) == PB__NODE_REASON__NODE_UNREACHABLE;
+	return n->reason == PB__NODE_REASON__NODE_UNREACHABLE;
 }
 
 static inline bool node_has_http_error(const Pb__Node *n)

@@ -160,7 +160,7 @@ static const char *describe_closest_fit(struct survey *sv, const Pb__Task *t)
 			return cache[i].text;
 	/* Other reasons, such as the node that holds the task's volumes, already explain the wait. */
 	if (free_entry == NULL || sv->context->sched == NULL || t->node_id != 0 ||
-	    task_reason(t) != PB__TASK_REASON__REASON_NO_NODE)
+	    t->reason != PB__TASK_REASON__REASON_NO_NODE)
 		return "";
 	*free_entry = (struct closest_fit){.task_id = t->id,
 					   .expires_ms = sv->context->now_ms + CLOSEST_FIT_TTL_MS,

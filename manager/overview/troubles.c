@@ -171,7 +171,7 @@ void survey_leader_troubles(struct survey *sv)
 		const Pb__Alert *a = (const Pb__Alert *)object;
 
 		if (a->from_leader && a->problem->n_details > 0)
-			add_leader_trouble(sv, legacy_leader_phrase(a->problem->title),
+			add_leader_trouble(sv, alert_leader_phrase(a->problem->title),
 					   a->problem->details[0]);
 	}
 }

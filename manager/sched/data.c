@@ -18,7 +18,7 @@
 #include "manager/data/copies.h"
 #include "manager/sched/holders.h"
 #include "manager/sched/internal.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/data/volume_group.h"
 #include "proto/node/node_fault.h"
 #include "proto/standby/sync_state.h"

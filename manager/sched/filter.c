@@ -8,7 +8,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/grant.h"
 #include "proto/msg.h"
 #include "proto/network/network_encryption.h"
@@ -210,14 +210,9 @@ size_t sched_wait_reason(const Pb__Task *t)
 	/* home_node_id is set while the node that holds the task's volumes is unavailable. */
 	if (t->home_node_id != 0)
 		return REASON_VOLUME;
-	for (size_t i = 0; i < sched_n_filters; i++) {
-		const struct sched_filter *f = &sched_filters[i];
-
-		if (t->reason != PB__TASK_REASON__REASON_UNKNOWN
-			    ? sw_streq(t->refused_by, f->name)
-			    : legacy_refusal_is(t->message, f->reason))
+	for (size_t i = 0; i < sched_n_filters; i++)
+		if (sw_streq(t->refused_by, sched_filters[i].name))
 			return i;
-	}
 	return REASON_OTHER;
 }
 

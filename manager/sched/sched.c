@@ -19,9 +19,9 @@
 #include "manager/data/companions.h"
 #include "manager/sched/returns.h"
 #include "manager/store/reasons.h"
-#include "proto/condition/legacy.h"
 #include "proto/condition/placeless.h"
 #include "proto/condition/task.h"
+#include "proto/condition/texts.h"
 #include "proto/container/compose_container.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -471,8 +471,7 @@ static bool wait_for_last_node(struct pass *p, const Pb__Task *t)
 		store_tx_get(p->tx, PB__KIND__KIND_NODE, returns_node_of(p->tx, &p->returns, t));
 	int64_t now_ms = store_tx_now(p->tx);
 	const struct wait_cause cause = {PB__TASK_REASON__REASON_AWAITS_LAST_NODE};
-	int64_t until_ms =
-		(task_reason(t) == cause.reason ? t->updated_ms : now_ms) + RETURNS_WAIT_MS;
+	int64_t until_ms = (t->reason == cause.reason ? t->updated_ms : now_ms) + RETURNS_WAIT_MS;
 
 	if (n == NULL || *t->message == 0 || now_ms >= until_ms ||
 	    (n->state == PB__NODE_STATE__NODE_READY &&

@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "manager/sched/internal.h"
 #include "manager/store/anchors.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/data/volume_group.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"

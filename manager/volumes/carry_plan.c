@@ -8,6 +8,7 @@
 #include "manager/data/history.h"
 #include "manager/data/left_behind.h"
 #include "manager/data/places.h"
+#include "manager/data/release_spec.h"
 #include "manager/data/replaced_data.h"
 #include "manager/volumes/carry.h"
 #include "manager/volumes/mounters.h"
@@ -109,18 +110,6 @@ static int carry_loss(struct data_review *r, struct loss *l, bool names_destinat
 
 /* ---- --carry-data ---- */
 
-static const Pb__StackGeneration *find_last_deploy(const struct store *s, uint64_t stack_id)
-{
-	const Pb__Stack *stack = store_stack(s, stack_id);
-	struct store_iter it = {0};
-
-	for (const Pb__StackGeneration *g;
-	     stack != NULL && (g = store_next_generation(s, stack_id, &it)) != NULL;)
-		if (g->generation == stack->generation)
-			return g;
-	return NULL;
-}
-
 /* Returns the original of an offered pair, or NULL if the service has since gone another way. */
 static const Pb__VolumeCopy *find_offered(const struct store_tx *tx, const Pb__Carry *c)
 {
@@ -190,9 +179,6 @@ static int carry_offers(struct data_review *r, const Pb__StackGeneration *last,
 {
 	sw_automsg Pb__CarryList *offers = msg_new(&pb__carry_list__descriptor);
 
-	/* Only a generation from before format 0.6 has offers of its own. */
-	for (size_t i = 0; i < last->n_left_behind; i++)
-		msg_add(&offers->items, &offers->n_items, msg_clone(&last->left_behind[i]->base));
 	add_recorded_offers(r->tx, last, offers);
 	if (offers->n_items > CARRIES_MAX)
 		return refuse_too_many(offers->n_items, err);
@@ -220,7 +206,7 @@ static bool is_wanted(const struct loss *l)
 int carry_plan_losses(struct data_review *r, uint64_t stack_id, Pb__StackApplyReply *reply,
 		      struct sw_error *err)
 {
-	const Pb__StackGeneration *last = find_last_deploy(store_tx_get_store(r->tx), stack_id);
+	const Pb__StackGeneration *last = release_find_current(store_tx_get_store(r->tx), stack_id);
 	size_t n_wanted = 0;
 
 	if (reply->carries == NULL)

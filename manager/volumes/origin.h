@@ -1,12 +1,14 @@
 /** The name under which this cluster writes its backups: restic's "host". */
 #pragma once
 
-#include "manager/store/tx.h"
+#include "base/id.h"
+#include "base/mem.h"
+#include "base/str.h"
+#include "manager/store/store.h"
 
-/** The cluster must exist. The caller frees the result. */
-char *origin_of_cluster(const struct store *s);
-/**
- * Stores the name. Before format 0.3 the targets carry it, so call this with the present name whenever
- * one is created or removed.
- */
-void origin_store(struct store_tx *tx, const char *origin);
+/** The caller frees the result. */
+static inline char *origin_of_cluster(const Pb__Cluster *c)
+{
+	return *c->backup_origin != 0 ? sw_strdup(c->backup_origin)
+				      : sw_strdup(sw_id_format(c->id).text);
+}

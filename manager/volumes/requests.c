@@ -11,7 +11,7 @@
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/sync.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/node/node_fault.h"
 #include "proto/service_state.h"
 #include "proto/standby/sync_state.h"

@@ -1,6 +1,6 @@
 /**
  * Says when a task that has failed is started again. A node reports the delay only as words in the
- * task's message, which earlier releases read too (legacy.h), so those words must stay as they are.
+ * task's message, which the previous release reads too, so those words must stay as they are.
  */
 #pragma once
 

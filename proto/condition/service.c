@@ -3,7 +3,6 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "proto/condition/findings.h"
-#include "proto/condition/legacy.h"
 
 #include <sys/param.h>
 
@@ -76,10 +75,10 @@ static void examine_failing_task(struct condition *c, const Pb__Task *t)
 	note(c, FINDING_FAILING, t, t->updated_ms);
 	if (!task_has_ended(t))
 		return;
-	if (t->successor == PB__SUCCESSOR__SUCCESSOR_REFUSED || legacy_has_given_up(c->service, t))
+	if (t->successor == PB__SUCCESSOR__SUCCESSOR_REFUSED)
 		note(c, FINDING_GAVE_UP, t, t->updated_ms);
 	/* A hook that hangs would take minutes to fail often enough for a crash loop. */
-	if (task_reason(t) == PB__TASK_REASON__REASON_HOOK_FAILED)
+	if (t->reason == PB__TASK_REASON__REASON_HOOK_FAILED)
 		note(c, FINDING_HOOK_FAILED, t, t->state_ms);
 }
 
@@ -95,14 +94,14 @@ bool condition_examine(struct condition *c, const Pb__Task *t, bool is_supersede
 		note(c, FINDING_STOPPED_BY_SOCKET, t, t->state_ms);
 	if (phase == PHASE_STOPPED)
 		return false;
-	if (task_out_of_memory_ms(t) != 0 && t->revision_id == s->revision_id)
-		note(c, FINDING_OUT_OF_MEMORY, t, task_out_of_memory_ms(t));
+	if (t->out_of_memory_ms != 0 && t->revision_id == s->revision_id)
+		note(c, FINDING_OUT_OF_MEMORY, t, t->out_of_memory_ms);
 	if (phase == PHASE_FAILED && failed_run != NULL && t->job_run == failed_run->number)
 		note(c, FINDING_RUN_FAILED, t, failed_run->ended_ms);
 	if (phase == PHASE_FAILED && (is_superseded || !failure_matters(s, t)))
 		return false;
 	if (phase == PHASE_UNPLACED) {
-		bool lacks_grant = task_reason(t) == PB__TASK_REASON__REASON_NO_GRANT;
+		bool lacks_grant = t->reason == PB__TASK_REASON__REASON_NO_GRANT;
 
 		note(c, lacks_grant ? FINDING_NO_GRANT : FINDING_NO_NODE, t, t->created_ms);
 	}

@@ -1,7 +1,5 @@
 #include "proto/condition/task.h"
 
-#include "proto/condition/legacy.h"
-
 #include <sys/param.h>
 
 enum {
@@ -10,19 +8,13 @@ enum {
 	LOOP_PERIOD_MAX_MS = 10 * 60 * 1000, /* exits that are further apart are no loop */
 };
 
-Pb__TaskReason task_reason(const Pb__Task *t)
-{
-	return t->reason != PB__TASK_REASON__REASON_UNKNOWN ? t->reason
-							    : legacy_task_reason(t->message);
-}
-
 /* A task that has never been healthy is still STARTING, and so does not count as `restarting`. */
 static bool is_between_runs(const Pb__Task *t)
 {
 	if (t->restarting)
 		return !task_awaits_health(t);
 	return t->state == PB__TASK_STATE__TASK_STARTING &&
-	       task_reason(t) == PB__TASK_REASON__REASON_AWAITS_RESTART;
+	       t->reason == PB__TASK_REASON__REASON_AWAITS_RESTART;
 }
 
 static bool is_crashing(const Pb__Task *t)
@@ -75,7 +67,7 @@ bool task_was_stopped_by_socket(const Pb__Task *t)
 bool task_has_passed_hooks(const Pb__Task *t)
 {
 	return task_is_up(t) || task_awaits_health(t) ||
-	       task_reason(t) == PB__TASK_REASON__REASON_PORT_CLOSED;
+	       t->reason == PB__TASK_REASON__REASON_PORT_CLOSED;
 }
 
 const char *task_state_name(const Pb__Task *t)
@@ -91,8 +83,8 @@ const char *task_state_name(const Pb__Task *t)
 
 bool task_has_run(const Pb__Task *t)
 {
-	if (task_reason(t) == PB__TASK_REASON__REASON_START_FAILED ||
-	    task_reason(t) == PB__TASK_REASON__REASON_HOOK_FAILED)
+	if (t->reason == PB__TASK_REASON__REASON_START_FAILED ||
+	    t->reason == PB__TASK_REASON__REASON_HOOK_FAILED)
 		return false;
 	return t->running_ms != 0 || t->exits > 0 || t->exit_code != 0 ||
 	       t->state == PB__TASK_STATE__TASK_COMPLETE || task_awaits_health(t);
@@ -101,13 +93,13 @@ bool task_has_run(const Pb__Task *t)
 bool task_was_ended_by_reboot(const Pb__Task *t)
 {
 	return t->state == PB__TASK_STATE__TASK_SHUTDOWN &&
-	       task_reason(t) == PB__TASK_REASON__REASON_REBOOT;
+	       t->reason == PB__TASK_REASON__REASON_REBOOT;
 }
 
 bool task_is_left_unhealthy(const Pb__Task *t)
 {
 	return t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY && !task_has_ended(t) &&
-	       !task_is_stopped(t) && task_reason(t) == PB__TASK_REASON__REASON_LEFT_UNHEALTHY;
+	       !task_is_stopped(t) && t->reason == PB__TASK_REASON__REASON_LEFT_UNHEALTHY;
 }
 
 bool task_awaits_health(const Pb__Task *t)
@@ -115,28 +107,23 @@ bool task_awaits_health(const Pb__Task *t)
 	if (t->health != PB__TASK_HEALTH__HEALTH_STARTING || task_has_ended(t))
 		return task_is_left_unhealthy(t);
 	/* The health is STARTING between an exit and the restart, too. */
-	return task_reason(t) == PB__TASK_REASON__REASON_HEALTH_CHECK;
+	return t->reason == PB__TASK_REASON__REASON_HEALTH_CHECK;
 }
 
 const char *task_closed_port(const Pb__Task *t)
 {
-	if (!task_is_serving(t) || task_reason(t) != PB__TASK_REASON__REASON_PORT_CLOSED)
+	if (!task_is_serving(t) || t->reason != PB__TASK_REASON__REASON_PORT_CLOSED)
 		return NULL;
-	return t->reason != PB__TASK_REASON__REASON_UNKNOWN ? t->message
-							    : legacy_closed_port(t->message);
+	return t->message;
 }
 
 uint32_t task_closed_port_number(const Pb__Task *t)
 {
-	if (task_closed_port(t) == NULL)
-		return 0;
-	return t->closed_port != 0 ? t->closed_port : legacy_closed_port_number(t->message);
+	return task_closed_port(t) != NULL ? t->closed_port : 0;
 }
 
 const char *task_notice(const Pb__Task *t)
 {
-	if (t->reason == PB__TASK_REASON__REASON_UNKNOWN)
-		return legacy_notice(t->message);
 	return *t->notice != 0 ? t->notice : NULL;
 }
 
@@ -199,13 +186,6 @@ int64_t task_failed_ms(const Pb__Task *t)
 	return t->not_before_ms > t->created_ms ? t->created_ms : 0;
 }
 
-int64_t task_out_of_memory_ms(const Pb__Task *t)
-{
-	if (t->out_of_memory_ms != 0)
-		return t->out_of_memory_ms;
-	return legacy_exit_was_out_of_memory(t->last_exit) ? t->last_exit_ms : 0;
-}
-
 int64_t task_failed_exit_ms(const Pb__Task *t)
 {
 	bool is_trying_again = t->restarting || is_between_runs(t) || task_awaits_health(t);
@@ -229,7 +209,7 @@ bool task_is_troubled(const Pb__Task *t)
 	if (task_phase(t) >= PHASE_STOPPING)
 		return task_is_failing(t) || task_was_stopped_by_socket(t);
 	return task_is_failing(t) || task_is_crash_looping(t) || task_closed_port(t) != NULL ||
-	       task_out_of_memory_ms(t) != 0 || task_is_paused(t);
+	       t->out_of_memory_ms != 0 || task_is_paused(t);
 }
 
 bool task_awaits_its_node(const Pb__Task *t)

@@ -34,8 +34,6 @@ enum container_phase {
 };
 enum container_phase task_container_phase(const Pb__Task *t);
 
-/** What the task's message is about, whichever release wrote it. Never REASON_UNKNOWN. */
-Pb__TaskReason task_reason(const Pb__Task *t);
 /** Whether a user has frozen the container. As in Docker, it still counts as running. */
 bool task_is_paused(const Pb__Task *t);
 /** Whether a client of the Docker socket has stopped the container, and nobody has seen to it since. */
@@ -105,8 +103,6 @@ bool task_is_crash_looping(const Pb__Task *t);
 bool task_has_recovered(const Pb__Task *t, int64_t now_ms);
 /** Returns when the task or its predecessor last failed, or 0 if that is not known. */
 int64_t task_failed_ms(const Pb__Task *t);
-/** Returns when the kernel last killed one of the task's processes for memory, or 0. */
-int64_t task_out_of_memory_ms(const Pb__Task *t);
 /**
  * Returns the time of the exit that is the task's latest trouble, or 0. Later lines in its log are
  * from the next run, and don't explain the exit.

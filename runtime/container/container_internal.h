@@ -5,7 +5,7 @@
 #include "base/process.h"
 #include "base/strmap.h"
 #include "runtime/container/container.h"
-#include "runtime/container/hidden.h"
+#include "runtime/container/migrate_hidden.h"
 #include "runtime/container/record.h"
 #include "runtime/container/seccomp_cache.h"
 #include "runtime/container/submounts.h"

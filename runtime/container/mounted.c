@@ -8,7 +8,7 @@
 #include "base/record.h"
 #include "base/str.h"
 #include "proto/msg.h"
-#include "runtime/container/hidden.h"
+#include "runtime/container/migrate_hidden.h"
 #include "runtime/volume/filling.h"
 
 #include <limits.h>

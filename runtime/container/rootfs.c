@@ -20,10 +20,10 @@
 #include "proto/volume_name.h"
 #include "runtime/container/apparmor.h"
 #include "runtime/container/driver.h"
-#include "runtime/container/hidden.h"
 #include "runtime/container/image_mounts.h"
 #include "runtime/container/layers.h"
 #include "runtime/container/limits.h"
+#include "runtime/container/migrate_hidden.h"
 #include "runtime/container/mounted.h"
 #include "runtime/container/spec.h"
 #include "runtime/volume/exposed.h"
@@ -560,7 +560,7 @@ static bool is_redundant(const Pb__ContainerSpec *c, size_t i)
 	return false;
 }
 
-/* A container goes on using a hidden volume (hidden.h) whose data could not be carried over. */
+/* A container goes on using a hidden volume (migrate_hidden.h) whose data could not be carried over. */
 static int add_hidden_volumes(const struct rt_bundle_args *args, const char *overlay_options,
 			      struct binds *binds, struct sw_error *err)
 {

@@ -1,13 +1,13 @@
 #!/bin/bash
 # Usage: throughput.sh [OLD_BIN_DIR]
-# Compares the throughput of an overlay network with that of an earlier release (default: 2b36ae86). One cluster has two
+# Compares the throughput of an overlay network with that of the previous release (default: 606cefb16). One cluster has two
 # nodes of each release. Their runs alternate, and each row shows the medians of ROUNDS (default 7) runs of a second.
 set -uo pipefail
 LAB=${LAB:-through}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 "$repo_dir/deploy/install-deps" lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
-old_release=${1:-$("$integration_dir/build-release" 2b36ae86)} && new_release=$(build_programs) || exit
+old_release=${1:-$("$integration_dir/build-release" 606cefb16)} && new_release=$(build_programs) || exit
 
 declare -A netns
 in_task() { on_node "${1%-*}" nsenter --net="${netns[$1]}" "${@:2}"; } # SERVICE COMMAND...

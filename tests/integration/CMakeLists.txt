@@ -28,7 +28,7 @@ endforeach()
 # These tests run real nodes on this host. A line in a script's header makes it a test, and gives its tier and about how
 # long it takes (see tests/README.md). A script may have several lines, each with a name and arguments:
 #   # Test: functional, 40 s
-#   # Test old_release_0_1: slow, 200 s: 2b36ae86
+#   # Test old_release_hold: slow, 470 s: hold
 set(folders adopt backup container data deploy guides image install journeys monitor network node operator route standby timing)
 list(TRANSFORM folders APPEND /*.sh OUTPUT_VARIABLE patterns)
 file(GLOB required CONFIGURE_DEPENDS *.sh ${patterns})

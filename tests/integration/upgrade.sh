@@ -149,7 +149,8 @@ done
 echo "== downgrading is no longer possible"
 agent_log_tail() { tail -n 30 "$run_dir/$1/agent.log"; }
 follower=n1
-[ "$(current_leader)" != n1 ] || follower=n2
+leader_node=$(current_leader)
+[ "$leader_node" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old_release"
 # A manager normally restarts only with the leader's approval, but the leader now refuses nodes with the old release.
 check "its manager restarts without approval, and logs which release it needs" within 90 output_matches \
@@ -157,6 +158,7 @@ check "its manager restarts without approval, and logs which release it needs" w
 	agent_log_tail $follower
 check "its agent logs the required release too" \
 	within 20 output_matches 'needs release 0.8 or later on all nodes: upgrade this node' agent_log_tail $follower
+check "the node's message says so" within 90 output_matches 'needs release 0.8 or later' ctl "$leader_node" node inspect $follower
 check "$follower is upgraded again" install_release $follower "$new_release"
 check "the node is ready" within 60 node_is $follower ready n3 # asks n3 for the node's state
 check "new writes reach all managers again" within 60 write_is_replicated upgraded-again

@@ -25,7 +25,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/compose_rules.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "tests/sim/sim_host.h"

@@ -253,8 +253,8 @@ static void a_slow_crash_loop_is_one_alert(void **state)
 static void one_kill_for_lack_of_memory_is_listed_for_an_hour(void **state)
 {
 	sw_autofree char *fields =
-		sw_asprintf("restarts: 1 exits: 1 last_exit_ms: %lld last_exit: \"out of memory\"",
-			    (long long)f.now_ms);
+		sw_asprintf("restarts: 1 exits: 1 last_exit_ms: %lld out_of_memory_ms: %lld",
+			    (long long)f.now_ms, (long long)f.now_ms);
 
 	(void)state;
 	put_task(fields);
@@ -291,7 +291,7 @@ static void a_fault_of_a_service_begins_and_ends_an_alert_within_a_minute(void *
 		 "has no suitable node", "insufficient memory"},
 		{"",
 		 "message: \"nothing accepts connections on port 80; the task listens on "
-		 "127.0.0.1:80\"",
+		 "127.0.0.1:80\" reason: REASON_PORT_CLOSED",
 		 "does not answer", "listens on 127.0.0.1:80"},
 		{"", "state: TASK_COMPLETE desired: TASK_SHUTDOWN", "has a route, but has finished",
 		 "No task is left to answer"},

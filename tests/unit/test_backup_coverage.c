@@ -4,7 +4,6 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/review.h"
-#include "manager/volumes/origin.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/status.h"
@@ -443,35 +442,6 @@ static void a_restore_on_another_node_does_not_strand_other_data(void **state)
 	assert_int_equal(handle_request(w, ctl_tx_for_volume_restore, r, reply), 0);
 }
 
-static void expect_origin(const char *expected)
-{
-	sw_autofree char *origin = origin_of_cluster(w->store);
-
-	assert_string_equal(origin, expected);
-}
-
-static void remove_target(const char *name)
-{
-	Pb__Ref ref = PB__REF__INIT;
-	Pb__IdReply reply = PB__ID_REPLY__INIT;
-
-	ref.ref = (char *)name;
-	assert_int_equal(handle_request(w, ctl_tx_for_backup_target_remove, &ref, &reply), 0);
-}
-
-static void a_new_origin_outlasts_the_targets(void **state)
-{
-	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-
-	(void)state;
-	expect_origin("0000000000001");
-	origin_store(tx, "0000000000001-abcde");
-	commit(w, tx);
-	store_tx_free(tx);
-	remove_target("far");
-	expect_origin("0000000000001-abcde");
-}
-
 /* ---- anonymous volumes and copies ---- */
 
 #define KEEPER(mounts)                                                                            \
@@ -543,7 +513,6 @@ int main(void)
 		TEST(a_restore_knows_its_scope_before_there_is_a_group),
 		TEST(a_volume_stays_its_stacks_own_after_down),
 		TEST(a_restore_on_another_node_does_not_strand_other_data),
-		TEST(a_new_origin_outlasts_the_targets),
 		TEST(an_older_group_takes_an_anonymous_volume_only_on_request),
 		TEST(a_copy_needs_all_writers_and_ends_with_a_rollback),
 	};

@@ -156,18 +156,12 @@ static void the_error_for_an_unsupported_format_names_the_required_release(void 
 
 	(void)state;
 	assert_int_equal(format_check_program_not_too_old(0, NULL, &err), 0);
-	assert_int_equal(format_check_cluster_not_too_old(newest_supported_format + 1, NULL, &err),
-			 0);
 	assert_int_equal(format_check_program_not_too_old(0, &c, &err), 0);
 	c.format_version = FORMAT_VERSION(1, 2);
 	assert_int_equal(format_check_program_not_too_old(FORMAT_VERSION(1, 2), &c, &err), 0);
 	assert_int_equal(format_check_program_not_too_old(FORMAT_VERSION(1, 1), &c, &err),
 			 SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "release 1.2 or later"));
-	assert_int_equal(format_check_cluster_not_too_old(FORMAT_VERSION(1, 2), &c, &err), 0);
-	assert_int_equal(format_check_cluster_not_too_old(FORMAT_VERSION(1, 3), &c, &err),
-			 SW_EPRECOND);
-	assert_non_null(strstr(err.msg, "install release 1.3"));
 }
 
 static void a_field_that_is_too_new_is_found_in_any_list_item(void **state)

@@ -16,7 +16,6 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/kernel/own_ipv6.h"
-#include "proto/condition/legacy.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "runtime/container/connections.h"
@@ -618,8 +617,7 @@ static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 	(void)arg;
 	msg_text_edit(status_details,
 		      "-task_id -state -time_ms -pid -last_exit_ms -out_of_memory_ms -killed_ms");
-	/* An older manager reads the reason from the message, so only a difference is shown. */
-	if (s->reason == legacy_task_reason(s->message))
+	if (s->reason == PB__TASK_REASON__REASON_OTHER)
 		msg_text_edit(status_details, "-reason");
 	else if (*s->message != 0 && s->reason == PB__TASK_REASON__REASON_UNKNOWN)
 		sw_buf_add_str(&b, "no reason ");

@@ -98,8 +98,8 @@ static void metrics_reflect_the_cluster_state(void **state)
 		   "desired: TASK_RUNNING state: TASK_RUNNING restarting: true");
 	add_object(PB__KIND__KIND_TASK, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
 	add_object(PB__KIND__KIND_TASK,
-		   "desired: TASK_RUNNING state: TASK_PENDING message: \"no suitable node "
-		   "(unsupported platform on 2 nodes; insufficient resources on 1 node)\"");
+		   "desired: TASK_RUNNING state: TASK_PENDING message: \"no suitable node\" "
+		   "reason: REASON_NO_NODE refused_by: platform");
 	add_object(PB__KIND__KIND_SERVICE, "spec { name: \"once\" } one_off: true");
 	add_object(PB__KIND__KIND_NODE, "spec { role: MANAGER } state: NODE_DOWN");
 	change.old = store_get(store, PB__KIND__KIND_TASK, 2);

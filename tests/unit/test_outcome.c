@@ -9,7 +9,7 @@
 #include "proto/condition/progress.h"
 #include "tests/lib/msg_text.h"
 
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -218,6 +218,7 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 #define NEW_PENDING_TASK "state: TASK_PENDING created_ms: 1000000 "
 #define NEVER_RESTART    "spec { task { restart { condition: RESTART_NONE } } } "
 #define FAILED_TASK      "state: TASK_FAILED desired: TASK_SHUTDOWN "
+#define LAST_TASK        FAILED_TASK "successor: SUCCESSOR_REFUSED "
 #define JOB(state)                                                                             \
 	"spec { mode: REPLICATED_JOB } job { history { number: 2 revision_id: r state: " state \
 	" } "                                                                                  \
@@ -239,8 +240,8 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{CONVERGED, 2, ""},
 		{WAITING, 1, "", {"restarting: true"}},
 		{WAITING, 2, "", {"-reachable"}},
-		{WAITING, 2, "", {"running_ms: 990000 message: \"" TASK_PORT_CLOSED "80\""}},
-		{CONVERGED, 2, "", {"running_ms: 970000 message: \"" TASK_PORT_CLOSED "80\""}},
+		{WAITING, 2, "", {"running_ms: 990000 message: x reason: REASON_PORT_CLOSED"}},
+		{CONVERGED, 2, "", {"running_ms: 970000 message: x reason: REASON_PORT_CLOSED"}},
 		{WAITING, 1, "", {"service_id: other"}},
 		{WAITING, 1, "", {"desired: TASK_SHUTDOWN state_ms: 1000000"}},
 		{WAITING, 2, "spec { replicas: 1 }"},
@@ -257,15 +258,15 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{FAILED, 2, "update { state: ROLLBACK_COMPLETED completed_ms: 1000000 }"},
 		{CONVERGED, 2, "update { state: ROLLBACK_COMPLETED completed_ms: 999999 }"},
 		{WAITING, 1, "spec { task { restart { } } }", {FAILED_TASK}},
-		{FAILED, 1, NEVER_RESTART, {FAILED_TASK}},
-		{WAITING, 1, NEVER_RESTART, {FAILED_TASK "revision_id: old"}},
-		{WAITING, 1, NEVER_RESTART, {FAILED_TASK "service_id: other"}},
-		{WAITING, 1, NEVER_RESTART "spec { replicas: 3 }", {FAILED_TASK}},
-		{CONVERGED, 1, NEVER_RESTART "spec { replicas: 1 }", {FAILED_TASK}},
+		{FAILED, 1, NEVER_RESTART, {LAST_TASK}},
+		{WAITING, 1, NEVER_RESTART, {LAST_TASK "revision_id: old"}},
+		{WAITING, 1, NEVER_RESTART, {LAST_TASK "service_id: other"}},
+		{WAITING, 1, NEVER_RESTART "spec { replicas: 3 }", {LAST_TASK}},
+		{CONVERGED, 1, NEVER_RESTART "spec { replicas: 1 }", {LAST_TASK}},
 		{WAITING,
 		 0,
 		 NEVER_RESTART "spec { replicas: 1 }",
-		 {FAILED_TASK, "state: TASK_READY"}},
+		 {LAST_TASK, "state: TASK_READY"}},
 		{FAILED, 1, "", {"restarts: 9 restarting: true last_exit_ms: 1000000"}},
 		/* Failures from before the command, or from before a good run, decide nothing. */
 		{WAITING, 1, "", {"restarts: 9 restarting: true last_exit_ms: 999999"}},
@@ -275,11 +276,6 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		 "",
 		 {"restarts: 9 past_restarts: 8 restarting: true last_exit_ms: 1000000"}},
 		{FAILED, 1, "", {"attempt: 2 state: TASK_REJECTED state_ms: 1000000"}},
-		{FAILED, 1, "", {FAILED_TASK "successor: SUCCESSOR_REFUSED"}},
-		{FAILED,
-		 1,
-		 "spec { task { restart { max_attempts: 2 } } }",
-		 {FAILED_TASK "restarts: 2"}},
 		{FAILED,
 		 1,
 		 "spec { mode: GLOBAL -replicas }",
@@ -341,13 +337,11 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		 2,
 		 NEVER_RESTART COMPOSE "spec { mode: GLOBAL -replicas }",
 		 {COMPLETED_TASK "node_id: a", COMPLETED_TASK "node_id: b"}},
-		{FAILED, 1, "", {"state: TASK_PENDING message: \"" TASK_LACKS_GRANT "\""}},
-		{WAITING,
+		{FAILED,
 		 1,
 		 "",
-		 {NEW_PENDING_TASK "message: \"" TASK_LACKS_GRANT "; 1 node not available\""}},
-		{FAILED, 1, "", {FAILED_TASK "state_ms: 1000000 message: \"post_start hook 1\""}},
-		{WAITING, 1, "", {FAILED_TASK "state_ms: 5 message: \"post_start hook 1\""}},
+		 {FAILED_TASK "state_ms: 1000000 message: x reason: REASON_HOOK_FAILED"}},
+		{WAITING, 1, "", {FAILED_TASK "state_ms: 5 message: x reason: REASON_HOOK_FAILED"}},
 		{CONVERGED, 0, JOB("JOB_FAILED") "spec { schedule { } }"},
 	};
 

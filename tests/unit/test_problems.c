@@ -12,6 +12,7 @@
 #include "manager/control/explain.h"
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
+#include "manager/leader/migrate.h"
 #include "manager/overview/alerts.h"
 #include "manager/overview/image_check.h"
 #include "manager/overview/overview.h"
@@ -857,7 +858,7 @@ static void a_remark_is_listed_last_and_does_not_count(void **state)
 	tear_down();
 }
 
-static void an_alert_from_before_an_upgrade_gets_its_code_without_an_event(void **state)
+static void a_migrated_alert_gets_its_true_code_with_one_event(void **state)
 {
 	const uint64_t key = key_as_in_0_4("nodes", "is down");
 
@@ -869,11 +870,12 @@ static void an_alert_from_before_an_upgrade_gets_its_code_without_an_event(void 
 
 	msg_text_edit(((Pb__Alert *)store_tx_edit(tx, PB__KIND__KIND_ALERT, key))->problem,
 		      "-code");
+	migrate_objects(&(struct migration){0}, tx, SIZE_MAX);
 	commit(w, tx);
 	store_tx_free(tx);
 	store_alerts();
 	assert_string_equal(store_alert(w->store, key)->problem->code, "node-down");
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 1);
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 2);
 	const Pb__Event *e = (const Pb__Event *)store_next_after(w->store, PB__KIND__KIND_EVENT, 0);
 
 	assert_string_equal(msg_kv_get(e->attributes, e->n_attributes, "code"), "node-down");
@@ -916,7 +918,7 @@ int main(void)
 			a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work),
 		cmocka_unit_test(the_backup_from_before_a_deploy_is_offered_its_own_release),
 		cmocka_unit_test(a_remark_is_listed_last_and_does_not_count),
-		cmocka_unit_test(an_alert_from_before_an_upgrade_gets_its_code_without_an_event),
+		cmocka_unit_test(a_migrated_alert_gets_its_true_code_with_one_event),
 		cmocka_unit_test(an_operator_of_one_project_has_no_other_subject_explained),
 	};
 

@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/control/backup/releases.h"
 #include "manager/data/copies.h"
+#include "manager/leader/migrate.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_fixture.h"
 
@@ -88,7 +89,7 @@ static void stack_from_before_the_upgrade_gets_its_name(void **state)
 	commit(world, tx);
 	store_tx_free(tx);
 	tx = store_tx_new(world->store, world->now_ms);
-	release_name_older_stacks(tx);
+	assert_true(migrate_objects(&(struct migration){0}, tx, SIZE_MAX));
 	commit(world, tx);
 	store_tx_free(tx);
 	assert_int_equal(find_stack()->generation, 1);
@@ -261,7 +262,7 @@ static void and_one_that_an_earlier_leader_has_updated(void **state)
 	commit(world, tx);
 	store_tx_free(tx);
 	tx = store_tx_new(world->store, world->now_ms);
-	release_name_older_stacks(tx);
+	assert_true(migrate_objects(&(struct migration){0}, tx, SIZE_MAX));
 	assert_false(store_tx_is_empty(tx));
 	commit(world, tx);
 	store_tx_free(tx);

@@ -20,7 +20,7 @@
 #include "cli/output/aftermath.h"
 #include "cli/output/way_back.h"
 #include "proto/compose_rules.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/control.pb-c.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -828,6 +828,7 @@ static void nothing_is_watched_until_all_tasks_are_new_and_up(void **state)
 	u.web.task.restarts = 1;
 	expect_state(&u, "updating\n");
 	u.web.task.message = (char *)TASK_PORT_CLOSED "80";
+	u.web.task.reason = PB__TASK_REASON__REASON_PORT_CLOSED;
 	expect_state(&u, "updating: ");
 	u.web.spec.replicas = 2;
 	expect_state(&u, "updating\n");

@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/str.h"
-#include "proto/condition/legacy.h"
+#include "proto/condition/texts.h"
 #include "proto/standby/project_standby.h"
 
 enum { SEATED = 1, COPIED, CAUGHT_UP, FROZEN };

@@ -18,13 +18,6 @@
 
 enum { RESTIC_TIMEOUT_MS = 100 * 1000, PRUNE_TIMEOUT_MS = 24 * 3600 * 1000 };
 
-static void keep_origin(struct store_tx *tx)
-{
-	sw_autofree char *origin = origin_of_cluster(store_tx_get_store(tx));
-
-	origin_store(tx, origin);
-}
-
 int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 				 ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -61,7 +54,6 @@ int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const P
 	target->spec = msg_clone_of(Pb__BackupTargetSpec, r->spec);
 	target->refuses_deleting = r->refuses_deleting;
 	((Pb__IdReply *)reply)->id = target->id;
-	keep_origin(tx);
 	return 0;
 }
 
@@ -92,7 +84,6 @@ int ctl_tx_for_backup_target_remove(struct control *c, struct store_tx *tx,
 	}
 	((Pb__IdReply *)reply)->id = target->id;
 	store_tx_remove(tx, PB__KIND__KIND_BACKUP_TARGET, target->id);
-	keep_origin(tx);
 	return 0;
 }
 
@@ -319,7 +310,7 @@ void ctl_on_volume_backups(struct rpc_stream *s, const ProtobufCMessage *m, void
 	msg_set_str(&reply->target, target->spec->name);
 	msg_set_str(&reply->member, member);
 	msg_set_str(&reply->damage, target->damage);
-	reply->origin = origin_of_cluster(c->env.store);
+	reply->origin = origin_of_cluster(store_cluster(c->env.store));
 	restore_scope_describe(c->env.store, member, reply);
 	for (size_t i = 0; rc == 0 && i < reply->n_members; i++)
 		if (!rights_cover_data(&rights, reply->members[i]))
@@ -384,7 +375,7 @@ void ctl_on_stack_backups(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 	describe_project(tx, r->stack, names, reply);
 	store_tx_free(tx);
-	reply->origin = origin_of_cluster(c->env.store);
+	reply->origin = origin_of_cluster(store_cluster(c->env.store));
 	if (*target->damage != 0)
 		msg_add(&reply->warnings, &reply->n_warnings,
 			sw_asprintf(
@@ -440,7 +431,7 @@ void ctl_on_backup_target_prune(struct rpc_stream *s, const ProtobufCMessage *m,
 
 	request->target = msg_clone_of(Pb__BackupTargetSpec, target->spec);
 	request->prunes = true;
-	request->origin = origin_of_cluster(store);
+	request->origin = origin_of_cluster(store_cluster(store));
 	struct store_tx *tx = store_tx_new(store, 0);
 
 	retentions_add_for_prune(tx, request);

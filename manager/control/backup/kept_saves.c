@@ -30,7 +30,6 @@ struct keeper { /* of one target */
 struct kept_saves {
 	struct control *control;
 	bool is_leader;
-	bool has_unnamed_stacks, is_naming;
 	struct sw_timer timer;
 	struct ordered_map keepers; /* by the ID of the target */
 };
@@ -288,44 +287,13 @@ static void remove_idle_keepers(struct kept_saves *saves)
 	}
 }
 
-static void saves_on_named(void *arg, int rc, const struct sw_error *err)
-{
-	struct kept_saves *saves = arg;
-
-	(void)err;
-	saves->is_naming = false;
-	saves->has_unnamed_stacks |= rc != 0;
-	look_soon(saves, rc == 0 ? 0 : CONFLICT_DELAY_MS);
-	sw_refcount_release(&saves->control->refcount);
-}
-
-/* Backups to any target name their releases, so this does not wait for one that keeps the cluster. */
-static void name_older_stacks(struct kept_saves *saves)
-{
-	const struct store *s = saves->control->env.store;
-
-	if (!saves->has_unnamed_stacks || saves->is_naming ||
-	    store_count(s, PB__KIND__KIND_BACKUP_TARGET) == 0)
-		return;
-	struct store_tx *tx = new_tx(saves->control);
-
-	release_name_older_stacks(tx);
-	saves->has_unnamed_stacks = false;
-	saves->is_naming = !store_tx_is_empty(tx);
-	if (saves->is_naming)
-		propose(saves->control, tx, saves_on_named, saves);
-	else
-		store_tx_free(tx);
-}
-
 static void saves_on_timer(struct sw_timer *timer)
 {
 	struct kept_saves *saves = container_of(timer, struct kept_saves, timer);
 	uint64_t next_ms = LOOK_INTERVAL_MS; /* the wall clock may jump */
 
 	remove_idle_keepers(saves);
-	name_older_stacks(saves);
-	if (saves->is_naming || saves->keepers.count == 0)
+	if (saves->keepers.count == 0)
 		return;
 	struct ordered_map_iter it = ordered_map_begin(&saves->keepers);
 
@@ -393,7 +361,6 @@ void kept_saves_set_is_leader(struct control *c, bool is_leader)
 	for (const struct store_object *o;
 	     (o = store_next(c->env.store, PB__KIND__KIND_BACKUP_TARGET, &targets)) != NULL;)
 		add_keeper(saves, (const Pb__BackupTarget *)o);
-	saves->has_unnamed_stacks = true;
 	look_soon(saves, 0);
 }
 

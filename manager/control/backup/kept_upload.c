@@ -198,7 +198,7 @@ static void add_everything(struct kept_upload *u, const Pb__BackupTarget *target
 	Pb__KeptSaveTerms *terms = msg_new(&pb__kept_save_terms__descriptor);
 
 	terms->target = msg_clone_of(Pb__BackupTargetSpec, target->spec);
-	terms->origin = origin_of_cluster(s);
+	terms->origin = origin_of_cluster(store_cluster(s));
 	terms->saved_ms = u->outcome->saved_ms;
 	/* In a damaged repository, an old state may be the last one that can be read. */
 	terms->may_remove = *target->damage == 0;

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/leader/upgrade.h"
 #include "manager/overview/image_check.h"
 #include "manager/overview/same_images.h"
 #include "proto/image_name.h"
@@ -211,7 +212,8 @@ static void image_checker_on_timer(struct sw_timer *timer)
 
 	if (checker->is_busy)
 		return;
-	if (!checker->is_leader || !image_check_is_due(store, wall_ms(checker->control))) {
+	if (!checker->is_leader || upgrade_is_holding(store) ||
+	    !image_check_is_due(store, wall_ms(checker->control))) {
 		forget_check(checker);
 		if (checker->is_leader)
 			sw_timer_set(timer, POLL_MS);

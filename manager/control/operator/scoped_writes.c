@@ -7,6 +7,7 @@
 #include "manager/control/deploy/overtaking.h"
 #include "manager/control/subject.h"
 #include "manager/data/writers.h"
+#include "manager/leader/upgrade.h"
 #include "manager/scope/carried.h"
 #include "manager/scope/check.h"
 #include "manager/scope/claimed_volumes.h"
@@ -122,6 +123,8 @@ int ctl_check_tx(const struct control *c, const struct store_tx *tx, struct sw_e
 {
 	const struct rights *r = c->writer;
 
+	if (upgrade_check_write(tx, err) != 0)
+		return err->code;
 	if (r != NULL && r->is_scoped && scope_check_tx(tx, r->projects, r->n_projects, err) != 0)
 		return err->code;
 	if (secret_variables_check_tx(c, tx, err) != 0 || writers_check_tx(tx, err) != 0)

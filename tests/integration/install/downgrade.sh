@@ -1,76 +1,88 @@
 #!/bin/bash
-# Test: slow, 300 s
-# Tests that a container which this release started keeps its connections when its node returns to release 2b36ae86,
-# and when the node is upgraded again.
+# Test: functional, 150 s
+# Three managers of the previous release are upgraded to this one, and go back. Meanwhile a visitor sends requests and
+# holds a connection, and a writer changes the cluster with the previous release's client. No request may fail.
 set -uo pipefail
 LAB=${LAB:-downgr}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
-old_release=$("$integration_dir/build-release" 2b36ae86) && new_release=$(build_programs) || exit
+old_release=$("$integration_dir/build-release" 606cefb16) && new_release=$(build_programs) || exit
+visitor=(nsenter --net="/run/netns/swl-$LAB" python3)
 
-runs_new_manager() { [ "/proc/$(<"$run_dir/n1/run/manager.pid")/exe" -ef "$new_release/swarm-managerd" ]; }
-deploy() { ctl n1 stack deploy --rules compose -c "$work_dir/compose.yml" app; }
-default_interface() { on_node n2 nsenter --net="$(task_netns n2 app_web)" ip -j -4 route show default | jq -r '.[].dev'; }
-has_answers() { [ "$(wc -l <"$work_dir/answers.$1")" -ge "$2" ]; } # NODE-NUMBER COUNT
-check_connections() { # WHEN
-	local n
-	for n in 1 2; do
-		check "$1, the connection through n$n is tried" within 30 has_answers $n $(($(wc -l <"$work_dir/answers.$n") + 3))
-		check "every request on it was answered" output_is web sh -c "cut -d' ' -f1 '$work_dir/answers.$n' | sort -u"
+runs_manager() { [ "/proc/$(<"$run_dir/$1/run/manager.pid")/exe" -ef "$2/swarm-managerd" ]; } # NODE RELEASE
+has_writes() { [ "$(wc -l <written)" -ge "$1" ]; }                                             # COUNT
+list_writes() { ctl "$1" config ls --format '{{.Name}}' | grep ^write- | sort -V; }            # NODE
+serves() { within 30 output_is hello on_node n1 curl -sm 2 "http://192.168.77.1:$1/"; }        # PORT
+write_until_stopped() {
+	for ((i = 1; ; i++)); do
+		[ -e running ] || return 0
+		if laptop config create "write-$i" web.yml >reply 2>&1; then echo "write-$i" >>written; else cat reply >>refused; fi
+		sleep 0.5
 	done
 }
-switch_worker() { # RELEASE: returns once the new agent has set up the node's networks
-	"$lab_script" upgrade n2 "$1" &&
-		timeout 60 "$lab_script" ctl n1 run --network app_default --constraint node.hostname==n2 busybox true
+switch_nodes() { # RELEASE
+	local node
+	for node in n1 n2 n3; do
+		check "$node gets the release" "$lab_script" upgrade $node "$1"
+		check "its manager restarts" within 90 runs_manager $node "$1"
+		check "the writer goes on" within 60 has_writes $(($(wc -l <written) + 3))
+	done
 }
-cat >"$work_dir/compose.yml" <<'YML'
+write_stack() { # NAME PORTS
+	cat >"$1.yml" <<YML
 services:
   web:
     image: busybox
-    command: sleep 100000
-    init: true
-    ports: ["9000:9000"]
-    deploy: { update_config: { monitor: 0s }, placement: { constraints: [node.hostname == n2] } }
-networks: { default: { attachable: true } }
+    command: sh -c 'echo hello >/data/index.html; exec httpd -f -h /data'
+    stop_signal: KILL
+    ports: [$2]
+    volumes: ["data:/data"]
+    deploy: { mode: global, update_config: { monitor: 0s } }
+volumes: { data: {} }
 YML
+}
 
-SWARM_BIN=$old_release start_lab 2 1
-for n in n2 n1; do check "$n is upgraded" "$lab_script" upgrade $n "$new_release"; done
-check "the manager restarts" within 90 runs_new_manager
-check "all nodes support a newer format" within 30 output_matches NextFormatVersion ctl n1 cluster inspect
+cd "$work_dir" || exit
+write_stack web '"8080:80", { target: 9000, published: 9000, mode: host }'
+write_stack later '"8081:80"'
+SWARM_BIN=$old_release start_lab 3 3
+check "a service is deployed" laptop stack deploy -c web.yml web
+"$lab_script" exec n2 nsenter --net="$(task_netns n2 web_web)" python3 "$integration_dir/echo.py" serve web 9000 &>/dev/null &
+background_pids+=($!)
+check "it answers" within 30 "${visitor[@]}" "$integration_dir/echo.py" ask tcp 192.168.77.2 9000
 
-echo "== format 0.1"
-check "a Compose file deploys, with a warning about its route" output_matches 'default route.*format version 0.2' deploy
-check "the default route is where release 0.1 puts it" output_is eth1 default_interface
-"$lab_script" exec n2 nsenter --net="$(task_netns n2 app_web)" python3 "$integration_dir/echo.py" serve web 9000 &>/dev/null &
-server_pid=$!
-background_pids+=("$server_pid")
-touch "$work_dir/holding" "$work_dir"/answers.{1,2}
+touch running written refused
 client_pids=()
-for n in 1 2; do
-	client=(nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py")
-	check "n$n publishes the port" within 30 "${client[@]}" ask tcp 192.168.77.$n 9000
-	while [ -e "$work_dir/holding" ]; do echo && sleep 0.2; done |
-		"${client[@]}" hold tcp 192.168.77.$n 9000 >"$work_dir/answers.$n" 2>&1 &
+for n in 1 3; do
+	"${visitor[@]}" "$integration_dir/load.py" 5 1800 192.168.77.$n 8080 running >load.$n 2>&1 &
 	client_pids+=($!)
 done
+while [ -e running ]; do echo && sleep 0.5; done | "${visitor[@]}" "$integration_dir/echo.py" hold tcp 192.168.77.2 9000 >held 2>&1 &
+client_pids+=($!)
+write_until_stopped &
+client_pids+=($!)
 background_pids+=("${client_pids[@]}")
-check_connections "at first"
-check "the worker is downgraded" switch_worker "$old_release"
-check_connections "after the downgrade"
-check "the worker is upgraded again" switch_worker "$new_release"
-check_connections "after the upgrade"
+containers=$(list_containers)
 
-echo "== the newest format"
-check "the format is upgraded" within 30 ctl n1 update --data-format-upgrade now
-check "the agent restarts" switch_worker "$new_release"
-check "the running container keeps its route" output_is eth1 default_interface
-check_connections "in the new format"
-rm "$work_dir/holding"
-kill "$server_pid" "${client_pids[@]}"
-check "the file deploys again" deploy
-cp "$work_dir/out" "$work_dir/deployed"
-check "there is no warning" exits_with 1 grep 'default route' "$work_dir/deployed"
-check "the task is replaced" ctl n1 service update -q --force app_web
-check "the new container's default route is on eth0" output_is eth0 default_interface
+echo "== upgrade"
+switch_nodes "$new_release"
+check "all nodes support a newer format" within 30 output_matches NextFormatVersion ctl n1 cluster inspect
+check "no container was restarted" output_is "$containers" list_containers
+check "this release deploys another stack" ctl n1 stack deploy -c later.yml later
+containers=$(list_containers)
+
+echo "== go back"
+switch_nodes "$old_release"
+rm running
+wait "${client_pids[@]}"
+for n in 1 3; do check "no request was lost at n$n: $(head -n 1 load.$n)" output_matches '^[1-9][0-9]* requests, 0 failed' cat load.$n; done
+check "every request on the open connection was answered" output_is web sh -c 'cut -d" " -f1 held | sort -u'
+check "no write failed, and $(wc -l <written) succeeded" output_is "" cat refused
+for n in n1 n2 n3; do check "$n has them all" within 10 output_is "$(<written)" list_writes $n; done
+check "no container was restarted" output_is "$containers" list_containers
+check "the stack of this release is served" serves 8081
+check "the previous release updates it" ctl n1 service update -q --force later_web
+check "it is still served" serves 8081
+check "no manager's state has diverged" output_lacks diverged ctl n1 events --since 1h --until 0s
+cd /
 finish_test

@@ -1,43 +1,31 @@
 #!/bin/bash
 # Test: functional, 470 s
-# Test old_release_0_1: slow, 300 s: 2b36ae86
-# Test old_release_0_2: slow, 300 s: 0bc165bf
-# Test old_release_0_3: slow, 470 s: ccd72428
-# Test old_release_0_4: slow, 470 s: 4abf6aa9
-# Test old_release_0_5: slow, 470 s: 57d63dca5
-# Usage: old_release.sh [COMMIT [hold]]
-# Builds an earlier release from git, fills a cluster with every kind of object, and upgrades it node by node under
+# Test old_release_hold: slow, 470 s: hold
+# Usage: old_release.sh [hold]
+# Builds the previous release from git, fills a cluster with every kind of object, and upgrades it node by node under
 # requests. Then it updates the services, reboots the nodes, reads everything back, and restores the old backup.
 # With "hold", the cluster keeps the old release's data format throughout.
 set -uo pipefail
-commit=${1:-606cefb16} format_upgrade=${2:-now}
-LAB=${LAB:-old${commit:0:4}}
+commit=606cefb16 format_upgrade=${1:-now}
+LAB=${LAB:-old}
 # shellcheck source=tests/integration/lib.sh
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 # shellcheck source=tests/integration/install/old_release/shop.sh
 . "$integration_dir/install/old_release/shop.sh"
-[[ $format_upgrade =~ ^(now|hold)$ ]] || die "usage: old_release.sh [COMMIT [hold]]"
+# shellcheck source=tests/integration/install/old_release/past.sh
+. "$integration_dir/install/old_release/past.sh"
+# shellcheck source=tests/integration/install/old_release/team.sh
+. "$integration_dir/install/old_release/team.sh"
+# shellcheck source=tests/integration/install/old_release/own_data.sh
+. "$integration_dir/install/old_release/own_data.sh"
+# shellcheck source=tests/integration/install/old_release/kept.sh
+. "$integration_dir/install/old_release/kept.sh"
+[[ $format_upgrade =~ ^(now|hold)$ ]] || die "usage: old_release.sh [hold]"
 old_release=$("$integration_dir/build-release" "$commit") && new_release=$(build_programs) || exit
 export DOCKER_CONFIG=$work_dir/docker
 registry=192.168.77.250:5000
 databases=(named bind slash bare)
 
-old_release_has() { output_matches "^Usage: swarmctl $*" "$old_release/swarmctl" "$@" --help >/dev/null; }
-is_0_1() { ! old_release_has volume move; }
-since_0_2() { is_0_1 || "$@"; } # COMMAND...
-since_0_3() { ! old_release_has adopt || "$@"; } # COMMAND...
-# shellcheck source=tests/integration/install/old_release/past.sh
-! old_release_has adopt || . "$integration_dir/install/old_release/past.sh"
-since_0_4() { ! old_release_has audit || "$@"; } # COMMAND...
-before_0_4() { old_release_has audit || "$@"; } # COMMAND...
-# shellcheck source=tests/integration/install/old_release/team.sh
-. "$integration_dir/install/old_release/team.sh"
-# shellcheck source=tests/integration/install/old_release/own_data.sh
-. "$integration_dir/install/old_release/own_data.sh"
-since_0_5() { ! old_release_has stack restore || "$@"; } # COMMAND...
-before_0_5() { old_release_has stack restore || "$@"; } # COMMAND...
-# shellcheck source=tests/integration/install/old_release/kept.sh
-. "$integration_dir/install/old_release/kept.sh"
 old_ctl() { on_node "$1" timeout 300 "$old_release/swarmctl" --run-dir "$run_dir/$1/run" "${@:2}"; }
 runs_new_manager() { [ "/proc/$(<"$run_dir/$1/run/manager.pid")/exe" -ef "$new_release/swarm-managerd" ]; }
 with_context() { # NAME ARGS...
@@ -129,37 +117,30 @@ check "a node is labeled" ctl n1 node update --label-add rack=rack-7 n4
 check "a network is created" ctl n1 network create --attachable spare
 check "a volume is created" ctl n1 volume create spare
 for name in ann bob; do
-	check "$name gets a context" ctl n1 operator issue $name -o $name.ctx
+	check "$name gets a context" ctl n1 operator create $name -o $name.ctx
 	XDG_CONFIG_HOME=$work_dir check "it is imported" old_ctl n4 context import $name.ctx
 done
-! old_release_has operator rm || check "bob's is revoked" ctl n1 operator rm bob
-before_0_4 check "an old manager yields no context for a project" output_matches "too old to support --project" \
-	not with_context ann operator create limited --project site -o "$work_dir/limited.ctx"
-before_0_4 check "and no file is written" test ! -e "$work_dir/limited.ctx"
-! old_release_has operator rm || before_0_4 check "its record is removed, as the refusal says" ctl n1 operator rm limited
+check "bob's is revoked" ctl n1 operator rm bob
 check "a stack file is deployed" laptop stack deploy -c stack.yml site
-for n in n1 n2 n3 n4; do on_node $n mkdir -p "/srv/laptop$(pwd -P)/data"; done # the first release does not create it
 check "a Compose file is deployed" deploy 1
 for name in "${databases[@]}"; do check "'$name' gets data" write_row "$name"; done
-since_0_3 create_past
-since_0_2 create_shop
-since_0_2 check_shop "at first"
-since_0_4 create_own_data
-since_0_4 create_team
-since_0_4 check_team "at first"
-since_0_5 create_kept
-since_0_5 check_kept "at first"
-since_0_3 note_history
+create_past
+create_shop
+check_shop "at first"
+create_own_data
+create_team
+check_team "at first"
+create_kept
+check_kept "at first"
+note_history
 check "the objects can be listed" list_objects n1
 objects=$(<"$work_dir/out") containers=$(list_containers)
-! old_release_has cluster backup || check "a backup is made" ctl n1 cluster backup --passphrase-file passphrase backup
+check "a backup is made" ctl n1 cluster backup --passphrase-file passphrase backup
 docker_api() { curl -sS -m 60 --unix-socket "$run_dir/n1/run/docker.sock" "http://docker$1" "${@:2}"; } # PATH [OPTION...]
-if [ -S "$run_dir/n1/run/docker.sock" ]; then
-	check "a plain container is created" docker_api '/containers/create?name=plain' -f --json \
-		'{"Image": "busybox", "Cmd": ["sleep", "100000"]}'
-	check "it starts" docker_api /containers/plain/start -f -X POST
-	plain=$(docker_api /containers/plain/json | jq -r '.Id + " " + (.State.Pid | tostring)') containers=$(list_containers)
-fi
+check "a plain container is created" docker_api '/containers/create?name=plain' -f --json \
+	'{"Image": "busybox", "Cmd": ["sleep", "100000"]}'
+check "it starts" docker_api /containers/plain/start -f -X POST
+plain=$(docker_api /containers/plain/json | jq -r '.Id + " " + (.State.Pid | tostring)') containers=$(list_containers)
 [ "$has_failed" = 0 ] || exit 1
 
 echo "== upgrade node by node, under requests"
@@ -181,25 +162,19 @@ check "a task answers at its virtual IP" within 30 in_client python3 "$integrati
 	in_client python3 "$integration_dir/echo.py" hold tcp "$peer_vip" 9000 >held 2>&1 &
 load_pids+=($!)
 search_logs() { on_node n1 timeout 300 "$new_release/swarmctl" --run-dir "$run_dir/n1/run" service logs --raw -i --grep "$1" site_web; }
-deploy_secret_variable() {
-	echo '{services: {a: {image: busybox, x-secret-env: [KEY=key]}}, secrets: {key: {environment: PATH}}}' |
-		on_node n1 timeout 300 "$new_release/swarmctl" --run-dir "$run_dir/n1/run" stack deploy -d -c - variables
-}
 for n in n4 n3 n1 n2; do
 	check "$n is upgraded" "$lab_script" upgrade $n "$new_release"
 	[ $n = n4 ] || check "its manager restarts" within 90 runs_new_manager $n
 	check "the cluster takes changes" within 30 laptop node update --label-add upgraded=yes $n
-	since_0_2 check_shop "with $n upgraded"
-	since_0_3 check_past "with $n upgraded"
-	since_0_4 check_team "with $n upgraded"
-	since_0_5 check_kept "with $n upgraded"
+	check_shop "with $n upgraded"
+	check_past "with $n upgraded"
+	check_team "with $n upgraded"
+	check_kept "with $n upgraded"
 	check "a search of the logs finds a line" within 30 output_matches 'sesame hello' search_logs SESAME
 	check "and leaves out the others" within 30 output_lacks sesame search_logs nowhere
-	[ $n != n1 ] || before_0_5 check "no task gets secret variables while an old node could run it" \
-		output_matches 'format version 0\.5' not deploy_secret_variable
 	# n1 runs restic: first it is the older of the two nodes, then the newer.
-	[ $n != n4 ] || since_0_2 check_shop_backups "from a new node to an old manager" early
-	[ $n != n1 ] || since_0_2 check_shop_backups "from an old node to a new manager" late
+	[ $n != n4 ] || check_shop_backups "from a new node to an old manager" early
+	[ $n != n1 ] || check_shop_backups "from an old node to a new manager" late
 done
 check "all nodes support a newer format" within 30 output_matches NextFormatVersion ctl n1 cluster inspect
 check "the format upgrade is set to '$format_upgrade'" ctl n1 update --data-format-upgrade "$format_upgrade"
@@ -209,37 +184,29 @@ for n in 1 4; do check "no request was lost at n$n" output_matches '^[1-9][0-9]*
 check "none was lost at a virtual IP" output_matches '^[1-9][0-9]* requests, 0 failed' cat load.vip
 check "an open connection to a virtual IP went on" output_is peer sh -c 'cut -d" " -f1 held | sort -u'
 check "no container was restarted" output_is "$containers" list_containers
-if [ -n "${plain:-}" ]; then
-	name=plain
-	if [ "$format_upgrade" = hold ] && is_0_1; then
-		check "a rename waits for the new format" output_matches format docker_api '/containers/plain/rename?name=new' -X POST
-	else
-		check "the plain container is renamed" within 30 docker_api '/containers/plain/rename?name=new' -f -X POST
-		name=new
-	fi
-	check "it has its ID and its process" \
-		output_is "$plain" jq -r '.Id + " " + (.State.Pid | tostring)' <(docker_api /containers/$name/json)
-	check "it is removed" docker_api "/containers/$name?force=1" -f -X DELETE
-fi
+check "the plain container is renamed" within 30 docker_api '/containers/plain/rename?name=new' -f -X POST
+check "it has its ID and its process" \
+	output_is "$plain" jq -r '.Id + " " + (.State.Pid | tostring)' <(docker_api /containers/new/json)
+check "it is removed" docker_api "/containers/new?force=1" -f -X DELETE
 check "a service's task is replaced" ctl n1 service update -q --force site_peer
 check "an old container reaches the new task" within 30 ctl n1 exec site_web timeout 5 wget -qO- http://peer/hostname
 check "old logs can be read" within 10 output_matches 'sesame hello' ctl n1 service logs site_web
 check "the old swarmctl deploys the Compose file again" deploy 1
 check_rows "after the upgrade"
-since_0_2 check "and the project" up_shop
-since_0_2 check_shop "after the upgrade"
+check "and the project" up_shop
+check_shop "after the upgrade"
 
 echo "== deploy the same files with the new swarmctl"
 check "the laptop is upgraded" "$lab_script" upgrade laptop "$new_release"
 check "the stack file deploys" laptop stack deploy -c stack.yml site
 check "the Compose file deploys" deploy 1
 check_rows "after that deploy"
-since_0_2 check_shop_with_new_swarmctl
-since_0_3 check_past "with the new swarmctl"
-since_0_4 check_team_with_new_swarmctl
-since_0_4 check_own_data
-since_0_5 check_kept_with_new_swarmctl
-since_0_3 finish_moves
+check_shop_with_new_swarmctl
+check_past "with the new swarmctl"
+check_team_with_new_swarmctl
+check_own_data
+check_kept_with_new_swarmctl
+finish_moves
 
 echo "== reboot each node, for longer than the node timeout"
 for n in n1 n2 n3 n4; do
@@ -252,34 +219,31 @@ for n in n1 n2 n3 n4; do
 	[ $n = n4 ] || check "its manager is back" within 60 output_matches '^(leader|reachable)' manager_state $n
 done
 check_rows "after the reboots"
-since_0_2 check_shop "after the reboots"
-since_0_3 check_past "after the reboots"
-since_0_4 check_team "after the reboots"
-since_0_5 check_kept "after the reboots"
-since_0_3 start_stopped_service
+check_shop "after the reboots"
+check_past "after the reboots"
+check_team "after the reboots"
+check_kept "after the reboots"
+start_stopped_service
 for round in 2 3; do
 	check "the databases are updated" deploy $round
 	check_rows "after that update"
 done
 check_objects n1
-! old_release_has operator rm ||
-	check "the revoked context does not work" output_matches revoked not with_context bob service ls
+check "the revoked context does not work" output_matches revoked not with_context bob service ls
 check "the old swarmctl runs the built image on another node" \
 	output_matches ^baked old_ctl n1 run --constraint node.hostname==n4 homemade cat /note
 check "no manager's state has diverged" output_lacks diverged ctl n1 events --since 2h --until 0s
 [ "$format_upgrade" != hold ] ||
 	check "the format upgrade is still to come" output_matches NextFormatVersion ctl n1 cluster inspect
 
-if [ -e backup ]; then
-	echo "== lose all managers, and restore the old backup"
-	for n in n1 n2 n3; do "$lab_script" kill $n all; done
-	rm -rf "/var/lib/swarm-lab/$LAB/n1/"{identity,manager,tasks}
-	"$lab_script" reboot n1
-	check "the backup is restored" \
-		ctl n1 init --skip-check clock --from-backup backup --passphrase-file passphrase --advertise-addr 192.168.77.1
-	check_objects n1
-	since_0_2 check_shop_after_restore
-fi
-since_0_5 check_kept_cluster_returns
+echo "== lose all managers, and restore the old backup"
+for n in n1 n2 n3; do "$lab_script" kill $n all; done
+rm -rf "/var/lib/swarm-lab/$LAB/n1/"{identity,manager,tasks}
+"$lab_script" reboot n1
+check "the backup is restored" \
+	ctl n1 init --skip-check clock --from-backup backup --passphrase-file passphrase --advertise-addr 192.168.77.1
+check_objects n1
+check_shop_after_restore
+check_kept_cluster_returns
 cd /
 finish_test

@@ -1,4 +1,4 @@
-# The projects "kept" and "left" for old_release.sh, with what release 0.5 added: backups of a whole project, a target that
+# The projects "kept" and "left" for old_release.sh, with backups of a whole project, a target that
 # keeps the cluster with its releases, secret variables, and a record of the data that a deploy has left behind.
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2016 # variables are set by ../../lib.sh, or expanded in a container

@@ -1,4 +1,4 @@
-# The project "own" for old_release.sh, with data that a later release must treat with more care than release 0.4 did: a
+# The project "own" for old_release.sh, with data that needs care: a
 # backup that is dated in the future, a read-only mount with a disk below it, and a folder that a container has written to.
 # It needs the backup target of shop.sh.
 # shellcheck shell=bash

@@ -1,4 +1,4 @@
-# For old_release.sh, what release 0.3 added: kept logs, history, stopped services, and projects that have been adopted
+# For old_release.sh, kept logs, history, stopped services, and projects that have been adopted
 # from Docker, but are not --done. After the upgrade "guest" goes back to Docker, and "settler" stays.
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # set by ../../lib.sh

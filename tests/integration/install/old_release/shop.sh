@@ -1,4 +1,4 @@
-# The project "shop" for old_release.sh, with what release 0.2 added: routes, certificates, project files, standbys and
+# The project "shop" for old_release.sh, with routes, certificates, project files, standbys and
 # volume backups. The database "early" is on n4, which is upgraded first, and "late" is on n2, which is upgraded last.
 # Each has its standby on the other node, so a mixed cluster sends updates in both directions.
 # shellcheck shell=bash

@@ -1,12 +1,11 @@
-# The project "team" for old_release.sh, with what release 0.4 added: a context for one project, the audit trail, a host
+# The project "team" for old_release.sh, with a context for one project, the audit trail, a host
 # path that was taken over, carried data, the entry hook, and built images that a rollback needs.
-# It also has what that release got wrong: a volume that was renamed without its files, and a named container that is scaled.
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # set by ../../lib.sh
 
-team_uploads=uploads team_carried=after team_database=pg17 team_pair=2
+team_uploads=uploads team_carried=after team_database=pg17
 in_team() { laptop exec "team_$1" sh -c "$2"; } # SERVICE SCRIPT
-with_team() { (cd team && UPLOADS=$team_uploads CARRIED=$team_carried DATABASE=$team_database PAIR=$team_pair "$@"); } # COMMAND...
+with_team() { (cd team && UPLOADS=$team_uploads CARRIED=$team_carried DATABASE=$team_database "$@"); } # COMMAND...
 as_team_key() { LAB_CONTEXT=/srv/laptop$work_dir/team.ctx with_team laptop "$@"; }                     # ARGS...
 team_has() { within 60 output_is "$2" in_team "$1" 'cat /data/row'; }                                  # SERVICE ROW
 entry_node() { laptop http ls | sed -nE 's/.*The entry node is (n[0-9]).*/\1/p' | grep .; }
@@ -15,7 +14,6 @@ hook_output() { for run in $(laptop service ls -q --filter name=move_run_); do l
 
 create_team() {
 	local node
-	! old_release_has stack restore || team_pair=1 # release 0.5 refuses more
 	mkdir team
 	printf 'FROM busybox\nCOPY version /\n' >team/Dockerfile
 	echo one >team/version
@@ -32,7 +30,7 @@ services:
   carried: { <<: *defaults, volumes: ["$CARRIED:/data"] }
   db: { <<: *defaults, volumes: ["$DATABASE:/data"] }
   taken: { <<: *defaults, volumes: ["/srv/team:/data"] }
-  pair: { <<: *defaults, container_name: pair, scale: "$PAIR", volumes: ["pair:/data"] }
+  pair: { <<: *defaults, container_name: pair, volumes: ["pair:/data"] }
 volumes: { uploads: {}, media: {}, before: {}, after: {}, pg15: {}, pg17: {}, pair: {} }
 YML
 	team_carried=before team_database=pg15 check "a project with a built image is deployed" with_team laptop up -d
@@ -64,8 +62,7 @@ check_team_with_new_swarmctl() {
 	local tasks entry
 	tasks=$(team_data_tasks)
 	check "the key deploys the project" as_team_key up -d
-	check "it keeps the replicas that the old release allowed" has_running_tasks n1 team_pair $team_pair
-	check "but gets no more" output_matches "container_name pair" not laptop service scale team_pair=3
+	check "a named container gets no replicas" output_matches "container_name pair" not laptop service scale team_pair=3
 	check "no task of its data was replaced" output_is "$tasks" team_data_tasks
 
 	team_uploads=media

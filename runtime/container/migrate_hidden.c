@@ -1,4 +1,4 @@
-#include "runtime/container/hidden.h"
+#include "runtime/container/migrate_hidden.h"
 
 #include "base/clock.h"
 #include "base/fs.h"

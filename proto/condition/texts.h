@@ -1,9 +1,6 @@
 /**
- * The only place that looks for words in a status. Releases before 0.4 report no reasons, and a
- * cluster stores none until its format is 0.4, so the reason is then read from the text.
- *
- * Nodes of those releases read the texts too. So the ones below must not change for as long as an
- * upgrade from them is supported.
+ * The only place that looks for words in a status. It is for the statuses that have no reason beside
+ * their text. The previous release reads these texts too, so they can change only in two steps.
  */
 #pragma once
 
@@ -29,25 +26,6 @@
 #define SERVICE_WAITS_FOR "waiting for service "
 /** How Node.message begins if the node is down for lack of heartbeats. */
 #define NODE_SILENT_MESSAGE "no heartbeat from its agent"
-
-Pb__TaskReason legacy_task_reason(const char *message);
-/** Returns the part of the message that is about a closed port, or NULL. */
-const char *legacy_closed_port(const char *message);
-uint32_t legacy_closed_port_number(const char *message);
-/** Returns the part of the message that is Task.notice, or NULL. */
-const char *legacy_notice(const char *message);
-bool legacy_exit_was_out_of_memory(const char *last_exit);
-/** Whether most nodes refuse the task in these words of a filter, which end at a "%". */
-bool legacy_refusal_is(const char *message, const char *words);
-/** Whether the restart policy surely gives the failed task no successor. */
-bool legacy_has_given_up(const Pb__Service *s, const Pb__Task *failed);
-
-/** Returns what the node's message is about. Never NODE_REASON_UNKNOWN. */
-Pb__NodeReason node_reason(const Pb__Node *n);
-/** Returns the name of the service that `s` waits for, or NULL. The caller frees it. */
-char *service_blocker_name(const Pb__Service *s);
-
-/* ---- statuses that are only text in every release ---- */
 
 /** Returns why the update is paused or being rolled back, without those words, or NULL. */
 const char *update_failure_text(const Pb__UpdateStatus *u);
@@ -76,4 +54,4 @@ bool event_is_of_scaling(const Pb__Event *e);
 /** Returns why a completed rollback took place, or NULL if the message does not say. */
 const char *rollback_failure_text(const Pb__UpdateStatus *u);
 /** Returns the phrase that the leader reported, given the title of the alert that it has stored. */
-const char *legacy_leader_phrase(const char *title);
+const char *alert_leader_phrase(const char *title);
