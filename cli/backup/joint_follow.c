@@ -25,8 +25,8 @@ static int cancel(const struct joint_follow *f, struct sw_error *err)
 }
 
 /*
- * A call that fails may have been applied all the same, so only the operation's end says what has
- * happened. If this command dies, the managers give up by themselves.
+ * Only a leader of release 0.6 leaves this to the client. A call that fails may have been applied all the
+ * same, so only the operation's end says what has happened.
  */
 static void bring_release(struct joint_follow *f, struct sw_error *deploy_err)
 {
@@ -91,7 +91,7 @@ static int await_switch(struct joint_follow *f, Pb__VolumeStatusReply **s, struc
 		if (g->state == PB__GROUP_STATE__GROUP_STEADY)
 			return judge_end(f, op->error, &deploy_err, err);
 		bool needs_release = f->deploy != NULL && !f->has_deployed && op->awaits_release &&
-				     op->stopped_ms != 0 && *op->error == 0;
+				     op->release == NULL && op->stopped_ms != 0 && *op->error == 0;
 
 		if (needs_release) {
 			progress_line_fini(&line);

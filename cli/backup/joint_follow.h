@@ -1,4 +1,4 @@
-/** Follows a project's restore or undo until its data is in place, and deploys the release that it awaits. */
+/** Follows a project's restore or undo until its data is in place. */
 #pragma once
 
 #include "cli/client/client.h"

@@ -288,12 +288,9 @@ static int deploy_release(const struct restoring *r, uint64_t operation_id, stru
 {
 	const Pb__BackupSnapshot *s = r->table->main;
 	sw_automsg Pb__StackApplyReply *deployed = NULL;
-	int rc = kept_release_deploy(r->client, r->out, s->target, r->stack, s->point->release,
-				     operation_id, &deployed, err);
 
-	if (rc == 0)
-		fprintf(r->out->out, "The release of that backup is deployed.\n");
-	return rc;
+	return kept_release_deploy(r->client, r->out, s->target, r->stack, s->point->release,
+				   operation_id, &deployed, err);
 }
 
 static int restoring_on_held(void *arg, struct sw_error *err)
@@ -329,10 +326,13 @@ static int follow(struct restoring *r, struct sw_error *err)
 			keeps_replaced_data(r) ? " What it has replaced is kept." : "");
 	if (keeps_replaced_data(r))
 		joint_follow_say_how_to_go_back(&f);
-	if (rc != 0 || !r->wish->brings_release || f.has_deployed)
+	if (rc != 0 || !r->wish->brings_release)
 		return rc;
 	/* A project that was down has had no services to hold. */
-	return deploy_release(r, /* operation_id */ 0, err);
+	if (!f.has_deployed && deploy_release(r, /* operation_id */ 0, err) != 0)
+		return err->code;
+	fprintf(r->out->out, "The release of that backup is deployed.\n");
+	return 0;
 }
 
 /* ---- the whole ---- */
@@ -376,7 +376,7 @@ static int restore(struct restoring *r, struct sw_error *err)
 		warn_about_backup(r);
 		rc = r->wish->is_recovery ? 0 : settle_doubts(r, err);
 	}
-	if (rc == 0 && r->wish->brings_release)
+	if (rc == 0 && r->wish->brings_release && !r->plan->was_under_way)
 		rc = fetch_release(r, err);
 	if (rc != 0 || r->wish->is_dry_run || (rc = begin(r, err)) != 0)
 		return rc;

@@ -147,7 +147,8 @@ int undo_run(struct undo *u, struct sw_error *err)
 		return err->code;
 	if (!u->out->is_quiet)
 		fprintf(reporter_progress(u->out),
-			"The undo has begun. If this command is interrupted, run it again\n");
+			"The undo has begun, and goes on even if this command is interrupted\n");
+	fflush(reporter_progress(u->out));
 	sw_auto(joint_follow) struct joint_follow f = {
 		.client = u->client,
 		.out = u->out,

@@ -96,7 +96,7 @@ int cmd_stack_restore(struct cli *cli, struct sw_error *err)
 	if (wish.brings_release && wish.is_detached)
 		return sw_fail(err, SW_EINVAL,
 			       "--release can't be combined with --detach, because this command "
-			       "deploys the release once the data is ready");
+			       "deploys the release if the project is down");
 	int rc = volume_check_timeout(cli, err) ?: volume_read_time_limit(cli, &wish.until_ms, err)
 			 ?: cli_get_client(cli, &client, err);
 

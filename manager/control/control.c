@@ -6,6 +6,7 @@
 
 #include "base/id.h"
 #include "base/mem.h"
+#include "manager/control/backup/awaited_releases.h"
 #include "manager/control/backup/kept.h"
 #include "manager/control/image/image_checker.h"
 
@@ -18,6 +19,7 @@ static void control_on_store_change(void *arg, const struct store_change *change
 	ctl_end_calls_to_failed_disk(c, change);
 	ctl_image_copies_on_change(c, change);
 	kept_saves_on_change(c->kept_saves, change);
+	awaited_releases_on_change(c->awaited_releases, change);
 	image_checker_on_change(c->image_checker, change);
 	if (change->kind == PB__KIND__KIND_TASK || change->kind == PB__KIND__KIND_NODE)
 		ctl_logs_on_change(c);
@@ -41,6 +43,7 @@ struct control *control_new(const struct control_env *env)
 	ctl_image_copies_init(c);
 	login_trials_init(c);
 	c->kept_saves = kept_saves_new(c);
+	c->awaited_releases = awaited_releases_new(c);
 	c->image_checker = image_checker_new(c);
 	c->store_watcher = (struct store_watcher){
 		.on_change = control_on_store_change, .on_reset = control_on_store_reset, .arg = c};
@@ -53,6 +56,7 @@ void control_set_is_leader(struct control *c, bool is_leader)
 	if (c->refcount.closing)
 		return;
 	kept_saves_set_is_leader(c, is_leader);
+	awaited_releases_set_is_leader(c->awaited_releases, is_leader);
 	login_trials_set_is_leader(c, is_leader);
 	image_checker_set_is_leader(c->image_checker, is_leader);
 	if (is_leader)
@@ -69,6 +73,7 @@ static void control_on_closed(struct sw_refcount *refcount)
 	ordered_map_fini(&c->image_copies.pulls);
 	login_trials_fini(c);
 	kept_saves_free(c->kept_saves);
+	awaited_releases_free(c->awaited_releases);
 	image_checker_free(c->image_checker);
 	free(c);
 	cb(arg);
@@ -82,6 +87,7 @@ void control_close(struct control *c, void (*cb)(void *), void *arg)
 	ctl_end_watch_streams(c, "the manager is stopping: start a new watch");
 	control_end_overview_streams(c);
 	kept_saves_close(c->kept_saves);
+	awaited_releases_close(c->awaited_releases);
 	ctl_close_agent_channels(c);
 	ctl_volume_progress_fini(c);
 	ctl_writes_close(c);

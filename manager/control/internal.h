@@ -44,6 +44,7 @@ struct control {
 	struct image_copies image_copies;
 	struct login_trials login_trials;
 	struct kept_saves *kept_saves;
+	struct awaited_releases *awaited_releases;
 	struct image_checker *image_checker;
 	struct sw_strmap registry_answers;  /* by a tag's full name (image_tags.c) */
 	struct ordered_map volume_progress; /* by the ID of a group (volume_groups.c) */
@@ -70,6 +71,14 @@ struct ctl_write_method {
 /** Executes a write and replies on `s`. Copies the request. */
 void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
 		     const struct ctl_write_method *w);
+/** `err` is NULL after a success. */
+typedef void ctl_write_cb(void *arg, const struct sw_error *err);
+/**
+ * Executes a write for an operation that `actor` has begun, with full rights. It is not repeated after a
+ * conflict. `on_end` may run before this function returns.
+ */
+void ctl_start_own_write(struct control *c, const char *actor, const ProtobufCMessage *request,
+			 const struct ctl_write_method *w, ctl_write_cb *on_end, void *arg);
 void ctl_writes_init(struct control *c);
 /** Retries the writes that may be waiting for an object of this kind to change. */
 void ctl_writes_on_change(struct control *c, Pb__Kind kind);

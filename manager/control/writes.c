@@ -48,6 +48,8 @@ struct write_op {
 	unsigned n_attempts;
 	bool in_flight; /* its transaction has been proposed, and the result is pending */
 	struct sw_error wait_reason;
+	ctl_write_cb *on_end; /* for the leader's own writes, which have no stream */
+	void *on_end_arg;
 };
 
 /* Ends this write's exclusive access, if it has any, and wakes the waiting writes. */
@@ -86,6 +88,8 @@ static void op_finish(struct write_op *op, const struct sw_error *err)
 		else
 			rpc_stream_reply(s, op->reply);
 	}
+	if (op->on_end != NULL)
+		op->on_end(op->on_end_arg, err != NULL && err->code != 0 ? err : NULL);
 	op_free(op);
 }
 
@@ -241,22 +245,41 @@ static void op_on_stream_end(struct rpc_stream *s, const struct sw_error *status
 
 static const struct rpc_stream_ops op_stream_ops = {.on_end = op_on_stream_end};
 
-void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
-		     const struct ctl_write_method *w)
+static struct write_op *op_new(struct control *c, const ProtobufCMessage *request,
+			       const struct ctl_write_method *w, const char *actor)
 {
 	struct write_op *op = sw_new(struct write_op);
 
 	op->control = c;
-	op->stream = s;
 	op->write_method = w;
+	op->arrival = overtaking_note_arrival(c);
+	op->request = msg_clone(request);
+	op->actor = sw_strdup(actor);
+	sw_refcount_acquire(&c->refcount);
+	return op;
+}
+
+void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
+		     const struct ctl_write_method *w)
+{
+	struct write_op *op = op_new(c, request, w, rights_of_call(c->env.store, s).name);
+
+	op->stream = s;
 	op->role = rpc_stream_peer(s)->role;
 	op->release = rpc_stream_peer_release(s);
 	op->is_from_node = rpc_stream_peer(s)->node_id != 0;
-	op->arrival = overtaking_note_arrival(c);
-	op->request = msg_clone(request);
-	op->actor = sw_strdup(rights_of_call(c->env.store, s).name);
-	sw_refcount_acquire(&c->refcount);
 	rpc_stream_set_ops(s, &op_stream_ops, op);
+	op_attempt(op);
+}
+
+void ctl_start_own_write(struct control *c, const char *actor, const ProtobufCMessage *request,
+			 const struct ctl_write_method *w, ctl_write_cb *on_end, void *arg)
+{
+	struct write_op *op = op_new(c, request, w, actor);
+
+	op->role = RPC_ROLE_LOCAL;
+	op->on_end = on_end;
+	op->on_end_arg = arg;
 	op_attempt(op);
 }
 

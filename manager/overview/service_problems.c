@@ -223,8 +223,14 @@ static const Pb__DataChange *find_recent_change(const struct survey *sv, const P
 
 /* A program may refuse the files that it has been given, and no rollback brings its own back. */
 static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s,
-		       const Pb__DataChange *change)
+		       const Pb__DataChange *last)
 {
+	/* After several failed deploys, the last one's backup has what the first has damaged. */
+	struct store_tx *view = store_tx_new(sv->store, 0);
+	const Pb__DataChange *change =
+		(last->n_backups > 0 ? history_find_first_bad(view, last) : NULL) ?: last;
+
+	store_tx_free(view);
 	char *command = history_view_advise_undo(sv->store, change);
 
 	if (command == NULL)

@@ -28,6 +28,7 @@ static void (*const sources[])(struct survey *) = {
 	survey_volumes,
 	survey_kept_ports,
 	survey_moves,
+	survey_changes,
 	survey_entry_hook,
 	survey_leader_troubles,
 	survey_node_troubles,

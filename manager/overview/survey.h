@@ -67,5 +67,6 @@ void survey_entry_hook(struct survey *sv);
 void survey_leader_troubles(struct survey *sv);
 void survey_node_troubles(struct survey *sv);
 void survey_webhooks(struct survey *sv);
+void survey_changes(struct survey *sv);
 void survey_newer_images(struct survey *sv);
 void survey_outdated_clients(struct survey *sv);

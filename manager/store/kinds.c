@@ -103,6 +103,14 @@ static uint64_t group_awaited_service_hash(const struct store_object *object)
 	return place != NULL ? sw_hash_str(place->service) : 0;
 }
 
+static uint64_t group_changed_project_hash(const struct store_object *object)
+{
+	const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)object;
+	bool is_busy = g->state != PB__GROUP_STATE__GROUP_STEADY && g->operation != NULL;
+
+	return is_busy && *g->operation->project != 0 ? sw_hash_str(g->operation->project) : 0;
+}
+
 static const char *project_name(const struct store_object *object)
 {
 	return ((const Pb__Project *)object)->name;
@@ -160,7 +168,8 @@ const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_VOLUME_GROUP] = {"volume group",
 					 &pb__volume_group__descriptor,
 					 NULL,
-					 {{group_awaited_service_hash}}},
+					 {{group_awaited_service_hash},
+					  {group_changed_project_hash}}},
 	[PB__KIND__KIND_BACKUP_TARGET] = {"backup target", &pb__backup_target__descriptor,
 					  backup_target_name},
 	[PB__KIND__KIND_ALERT] = {"alert", &pb__alert__descriptor, NULL},

@@ -544,6 +544,18 @@ const Pb__VolumeGroup *store_next_awaiting_group(const struct store *s, const ch
 						    sw_hash_str(service), it);
 }
 
+const Pb__VolumeGroup *store_next_changing_group(const struct store *s, const char *project,
+						 struct store_iter *it)
+{
+	const Pb__VolumeGroup *g;
+
+	do
+		g = (const Pb__VolumeGroup *)next_by_key(s, PB__KIND__KIND_VOLUME_GROUP, 1,
+							 sw_hash_str(project) ?: 1, it);
+	while (g != NULL && !sw_streq(g->operation->project, project));
+	return g;
+}
+
 const Pb__Task *store_next_service_task(const struct store *s, uint64_t service_id,
 					struct store_iter *it)
 {

@@ -182,6 +182,9 @@ const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *
 /** Likewise, for the name that has this held_data_key. */
 const Pb__VolumeCopy *store_next_volume_copy_by_key(const struct store *s, uint64_t key,
 						    struct store_iter *it);
+/** Iterates over the groups of the project's restore, undo or promotion that is under way. */
+const Pb__VolumeGroup *store_next_changing_group(const struct store *s, const char *project,
+						 struct store_iter *it);
 /** Iterates over the groups whose first member is `awaited_by` a service with this name's hash. */
 const Pb__VolumeGroup *store_next_awaiting_group(const struct store *s, const char *service,
 						 struct store_iter *it);

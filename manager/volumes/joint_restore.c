@@ -16,7 +16,7 @@
 #include "proto/task_state.h"
 
 enum { RECHECK_MS = 100, STOPPING_MAX_MINUTES = 30 };
-enum { RELEASE_WAIT_MS = 2 * 60 * 1000 }; /* the site is down, and the client may be gone */
+enum { RELEASE_WAIT_MS = 2 * 60 * 1000 }; /* the site is down meanwhile */
 
 static struct group_view view_of(const struct group_view *v, Pb__VolumeGroup *g)
 {
@@ -98,19 +98,28 @@ static bool has_running_task(const struct store *s, const Pb__Service *service)
 	return false;
 }
 
-/* A service that the release has just removed must not get to see the other data either. */
-static const Pb__Service *find_running_removed(const struct group_view *v, const Pb__Stack *stack)
+/*
+ * A service that the release has just removed must not get to see the other data either. Nor must a
+ * one-off command, which is ended for good, because it could not go on where it was.
+ */
+static const Pb__Service *end_other_services(const struct group_view *v, const Pb__Stack *stack)
 {
+	const Pb__Service *running = NULL;
 	struct store_iter it = {0};
 
 	for (const Pb__Service *s;
-	     stack != NULL && (s = store_next_stack_service(v->store, stack->id, &it)) != NULL;)
-		if (s->removing && !s->one_off && has_running_task(v->store, s))
-			return s;
-	return NULL;
+	     stack != NULL && (s = store_next_stack_service(v->store, stack->id, &it)) != NULL;) {
+		if ((!s->removing && !s->one_off) || !has_running_task(v->store, s))
+			continue;
+		if (!s->removing && store_tx_get(v->tx, PB__KIND__KIND_SERVICE, s->id) != NULL)
+			((Pb__Service *)store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, s->id))
+				->removing = true;
+		running = s;
+	}
+	return running;
 }
 
-/* Returns a service that may still be running, or NULL. A deploy may add services meanwhile. */
+/* Returns a service that may still be running, or NULL. The release may add services. */
 static const Pb__Service *hold_services(struct group_view *v)
 {
 	const Pb__GroupOperation *op = v->g->operation;
@@ -129,7 +138,7 @@ static const Pb__Service *hold_services(struct group_view *v)
 		if (has_running_task(v->store, s))
 			running = s;
 	}
-	return running ?: find_running_removed(v, stack);
+	return end_other_services(v, stack) ?: running;
 }
 
 static void give_up_all(const struct group_view *v, const struct row_set *parts, const char *why)
@@ -181,8 +190,7 @@ static void stop_and_switch(struct group_view *v, const struct row_set *parts)
 	const Pb__GroupOperation *op = v->g->operation;
 
 	if (op->awaits_release && v->now_ms > op->stopped_ms + RELEASE_WAIT_MS) {
-		give_up_all(v, parts,
-			    "the command was interrupted before it had deployed the release");
+		give_up_all(v, parts, "the release could not be deployed in time");
 		return;
 	}
 	if (running == NULL && is_all_staged(parts) && !op->awaits_release) {
@@ -245,19 +253,32 @@ bool joint_restore_must_switch(const Pb__VolumeGroup *g)
 	return g->state != PB__GROUP_STATE__GROUP_STEADY && g->operation->has_release;
 }
 
+bool joint_restore_needs_release(const Pb__VolumeGroup *g)
+{
+	const Pb__GroupOperation *op = g->operation;
+
+	return g->state != PB__GROUP_STATE__GROUP_STEADY && op->awaits_release &&
+	       op->release != NULL && op->stopped_ms != 0 && *op->error == 0 &&
+	       g->id == op->joint_ids[0];
+}
+
+void joint_restore_await_release(Pb__GroupOperation *op, uint64_t generation, const char *release,
+				 const char *target)
+{
+	msg_cleanup(&op->release);
+	op->awaits_release = true;
+	op->release = msg_new(&pb__awaited_release__descriptor);
+	op->release->generation = generation;
+	msg_set_str(&op->release->release, release);
+	msg_set_str(&op->release->target, target);
+}
+
 const Pb__VolumeGroup *joint_restore_next_group(const struct store *s, const char *project,
 						struct store_iter *it)
 {
-	for (const struct store_object *o;
-	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, it)) != NULL;) {
-		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
-		bool is_undoing =
-			g->state != PB__GROUP_STATE__GROUP_STEADY && g->operation->undoes != 0;
-
-		if ((group_is_restoring(g) || is_undoing) &&
-		    sw_streq(g->operation->project, project))
+	for (const Pb__VolumeGroup *g; (g = store_next_changing_group(s, project, it)) != NULL;)
+		if (group_is_restoring(g) || g->operation->undoes != 0)
 			return g;
-	}
 	return NULL;
 }
 

@@ -8,6 +8,11 @@ const Pb__VolumeGroup *joint_restore_next_group(const struct store *s, const cha
 						struct store_iter *it);
 /** Makes one operation of those that the groups have begun, also after some were added. The caller saves the groups. */
 void joint_restore_join(const struct row_set *groups);
+/** Has the operation deploy a release before its switch. The arguments are as in AwaitedRelease. */
+void joint_restore_await_release(Pb__GroupOperation *op, uint64_t generation, const char *release,
+				 const char *target);
+/** Whether the leader is to deploy that release now. Only an operation's first group says so. */
+bool joint_restore_needs_release(const Pb__VolumeGroup *g);
 /**
  * Call this in the transaction that deploys the release which the operation awaits. From then on, the
  * operation can't be given up, because that release must not run on the present data. Fails, so that

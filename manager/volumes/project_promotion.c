@@ -1,3 +1,10 @@
+/*
+ * Begins a project's promotion. Each lost group takes its newest usable standby, or all take those of
+ * one instant. The plan says what that gives up and whom else it affects, and a second call with its key
+ * has the groups switch together (joint_restore.c).
+ *
+ * Nothing is begun if no data is lost, no standby is usable, or a group is busy.
+ */
 #include "manager/volumes/project_promotion.h"
 
 #include "base/clock.h"
@@ -7,6 +14,7 @@
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/restore_scope.h"
 #include "manager/volumes/row_set.h"
 
 /* One group of the project. */
@@ -283,7 +291,11 @@ static void describe_replacement(const struct promotion *p, const struct piece *
 					row_node_name(p->store, newest->node_id)));
 	for (size_t i = 0; i < x->g->n_members; i++) {
 		sw_autofree char *member = member_display_name(x->g->members[i]->name);
+		sw_autofree char *neighbors =
+			restore_scope_doubt(p->tx, x->g->members[i]->name, p->stack, "promotion");
 
+		if (neighbors != NULL)
+			add_doubt(p, sw_asprintf("T%s.", neighbors + 1));
 		if (group_mirror_lacks(x->copy, x->g->members[i]->name))
 			add_doubt(p,
 				  sw_asprintf("%s was added after that copy, and may start empty.",

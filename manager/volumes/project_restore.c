@@ -1,3 +1,10 @@
+/*
+ * Begins a project's restore. It names the pieces (restore_plan.c), gives each a group, and aims each
+ * member at its snapshot and its series. joint_restore.c then takes all groups to the switch together.
+ *
+ * Nothing is begun if a group is busy, has no node that could take it, or was backed up apart. Data that
+ * stays, starts empty or is another project's too raises a doubt, which the request must have accepted.
+ */
 #include "manager/volumes/project_restore.h"
 
 #include "base/assert.h"
@@ -104,23 +111,6 @@ static int cancel(struct restore *x, const char *stack, struct sw_error *err)
 	return 0;
 }
 
-static int go_on_with_release(struct restore *x, const char *stack, struct sw_error *err)
-{
-	const Pb__VolumeGroup *first =
-		store_tx_get(x->tx, PB__KIND__KIND_VOLUME_GROUP, x->reply->group_id);
-
-	if (first == NULL)
-		return sw_fail(err, SW_EPRECOND, "%.100s is not being restored any more", stack);
-	for (size_t i = 0; i < first->operation->n_joint_ids; i++) {
-		Pb__VolumeGroup *g = row_set_add(&x->groups, x->tx, first->operation->joint_ids[i]);
-
-		if (g != NULL && g->operation != NULL)
-			g->operation->awaits_release = false;
-	}
-	row_set_save(&x->groups, x->tx);
-	return 0;
-}
-
 /* ---- the groups ---- */
 
 /* What a project has merely sent to a node is no data. It is put aside like any other files. */
@@ -212,7 +202,7 @@ static int check_owners(const struct restore *x, const Pb__GroupMember *m, struc
 			       "volumes of its own in its file, and deploy it again",
 			       name, others, x->plan.stack);
 	add_doubt(x, "affects-others", m->name, others,
-		  sw_asprintf("the restore replaces %s, and so affects %s", name, others));
+		  restore_scope_doubt(x->tx, m->name, x->plan.stack, "restore"));
 	return 0;
 }
 
@@ -354,6 +344,12 @@ static bool aim_member(const struct restore *x, Pb__VolumeGroup *g, Pb__GroupMem
 	return sw_streq(m->name, piece->item->name);
 }
 
+static void await_release_of(Pb__GroupOperation *op, const Pb__BackupSnapshot *s)
+{
+	joint_restore_await_release(op, /* generation */ 0,
+				    s->point != NULL ? s->point->release : "", s->target);
+}
+
 static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_error *err)
 {
 	const Pb__BackupSnapshot *snapshot = NULL;
@@ -382,7 +378,8 @@ static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_er
 	msg_set_str(&g->operation->backup_target, snapshot->target);
 	msg_set_str(&g->operation->snapshot, snapshot->id);
 	msg_set_str(&g->operation->project, x->plan.stack);
-	g->operation->awaits_release = x->request->brings_release && x->reply->is_deployed;
+	if (x->request->brings_release && x->reply->is_deployed)
+		await_release_of(g->operation, x->request->sources[0]->snapshot);
 	for (size_t i = 0; i < g->n_members; i++)
 		keeps_names &= aim_member(x, g, g->members[i]);
 	g->operation->snapshot_ms = keeps_names ? snapshot->time_ms : 0;
@@ -407,8 +404,6 @@ int project_restore_begin(struct store_tx *tx, const Pb__StackRestoreRequest *r,
 	reply->is_deployed = project_find_deployed(tx, stack) != NULL;
 	if (rc == 0 && r->cancel)
 		return cancel(&x, stack, err);
-	if (rc == 0 && r->has_deployed_release)
-		return go_on_with_release(&x, stack, err);
 	if (rc != 0 || reply->was_under_way)
 		return rc;
 	/* Data that the backup lacks is none of its release's either. */

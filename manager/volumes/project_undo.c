@@ -17,7 +17,7 @@
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/undo_release.h"
 #include "proto/backup/backup_snapshot.h"
-#include "proto/task_state.h"
+#include "proto/volume_name.h"
 
 #include <inttypes.h>
 
@@ -85,30 +85,6 @@ static int check_is_no_repetition(const struct undo *u, struct sw_error *err)
 	return 0;
 }
 
-/* A hold spares one-off commands, so a migration that still runs would go on with the other data. */
-static int check_no_command_runs(const struct undo *u, struct sw_error *err)
-{
-	const Pb__Stack *stack = project_find_deployed(u->tx, u->entry->project);
-	struct store_iter services = {0};
-
-	if (stack == NULL || (!undo_release_changes(u->reply) && *u->entry->one_off == 0))
-		return 0;
-	for (const Pb__Service *s;
-	     (s = store_next_stack_service(u->store, stack->id, &services)) != NULL;) {
-		struct store_iter tasks = {0};
-
-		for (const Pb__Task *t;
-		     s->one_off && (t = store_next_service_task(u->store, s->id, &tasks)) != NULL;)
-			if (!task_has_ended(t) && !task_is_stopped(t) && !s->removing)
-				return sw_fail(
-					err, SW_EPRECOND,
-					"the one-off command %s is still running: wait, or run "
-					"\"swarmctl service rm %s\"",
-					s->spec->name, s->spec->name);
-	}
-	return 0;
-}
-
 /* ---- the backup before a deploy ---- */
 
 static bool has_source(const Pb__StackUndoRequest *r, const Pb__SavedPoint *point)
@@ -130,15 +106,6 @@ static int check_sources(const struct undo *u, struct sw_error *err)
 		are_entrys &= has_source(u->request, u->entry->backups[i]);
 	if (!are_entrys)
 		return sw_fail(err, SW_EINVAL, "the request does not have the entry's snapshots");
-	return 0;
-}
-
-static int check_no_other_user(const struct undo *u, const Pb__VolumeGroup *g, struct sw_error *err)
-{
-	for (size_t i = 0; i < g->n_members; i++)
-		if (restore_scope_check_no_other_user(u->tx, g->members[i]->name, u->entry->project,
-						      err) != 0)
-			return err->code;
 	return 0;
 }
 
@@ -178,18 +145,15 @@ static int begin_restore(struct undo *u, struct sw_error *err)
 
 	request.brings_release =
 		undo_release_changes(u->reply) || !u->reply->is_deployed || was_down;
-	if (check_sources(u, err) != 0 || project_restore_begin(u->tx, &request, plan, err) != 0)
+	if (check_sources(u, err) != 0 ||
+	    (was_down && undo_release_check_backup(u->tx, u->entry, u->request, err) != 0) ||
+	    project_restore_begin(u->tx, &request, plan, err) != 0)
 		return err->code;
 	const Pb__VolumeGroup *first = row_set_add(&u->groups, u->tx, plan->group_id);
 
-	for (size_t i = 0; i < first->operation->n_joint_ids; i++) {
-		const Pb__VolumeGroup *g =
-			row_set_add(&u->groups, u->tx, first->operation->joint_ids[i]);
-
-		if (check_no_other_user(u, g, err) != 0)
-			return err->code;
-		add_restored_rows(u, g);
-	}
+	for (size_t i = 0; i < first->operation->n_joint_ids; i++)
+		add_restored_rows(u,
+				  row_set_add(&u->groups, u->tx, first->operation->joint_ids[i]));
 	return put_back_add_unsaved(u->tx, u->entry, &u->groups, u->reply, err);
 }
 
@@ -201,6 +165,17 @@ static bool has_row(const Pb__StackUndoReply *reply, const char *name)
 		if (member_contains(reply->data[i]->name, name))
 			return true;
 	return false;
+}
+
+static void doubt_neighbors(const struct undo *u)
+{
+	for (size_t i = 0; i < u->reply->n_data; i++) {
+		char *doubt = restore_scope_doubt(u->tx, u->reply->data[i]->name, u->entry->project,
+						  "undo");
+
+		if (doubt != NULL)
+			msg_add(&u->reply->doubts, &u->reply->n_doubts, doubt);
+	}
 }
 
 static void add_staying_row(const struct undo *u, const char *name)
@@ -261,12 +236,20 @@ static uint64_t make_key(const struct undo *u)
 		    history_find(u->store, u->entry->project, 0)->number, release);
 	if (stack != NULL)
 		sw_buf_addf(&text, " %" PRIu64 " %" PRIu64, stack->id, stack->generation);
+	uint64_t key = sw_hash_str(sw_buf_str(&text));
+
+	/* An anonymous volume whose service is gone draws a new name in each plan, and so moves in the list. */
 	for (size_t i = 0; i < u->reply->n_data; i++) {
 		const Pb__UndoneData *row = u->reply->data[i];
+		sw_autofree char *line = sw_asprintf(
+			"%s %d %s", volume_name_is_anonymous(row->name) ? "" : row->name,
+			(int)row->action, row->from);
+		sw_autofree char *others =
+			restore_scope_name_others(u->tx, row->name, u->entry->project);
 
-		sw_buf_addf(&text, "\n%s %d %s", row->name, (int)row->action, row->from);
+		key += sw_hash_str(line) + sw_hash_str(others ?: "");
 	}
-	return sw_hash_str(sw_buf_str(&text)) ?: 1;
+	return key ?: 1;
 }
 
 /* ---- the whole ---- */
@@ -276,8 +259,7 @@ static int begin(struct undo *u, struct sw_error *err)
 	sw_autostrv char **present = project_list_data(u->tx, u->entry->project);
 
 	if (check_entry(u->entry, err) != 0 || check_is_no_repetition(u, err) != 0 ||
-	    undo_release_choose(u->tx, u->entry, u->reply, err) != 0 ||
-	    check_no_command_runs(u, err) != 0)
+	    undo_release_choose(u->tx, u->entry, u->reply, err) != 0)
 		return err->code;
 	/* The caller has yet to find the snapshots that the entry names. */
 	if (u->entry->n_backups > 0 && u->request->n_sources == 0)
@@ -290,9 +272,10 @@ static int begin(struct undo *u, struct sw_error *err)
 		return rc;
 	for (size_t i = 0; i < u->groups.n; i++) {
 		u->groups.items[i]->operation->undoes = u->entry->number;
-		u->groups.items[i]->operation->awaits_release = undo_release_changes(u->reply);
+		undo_release_await(u->store, u->entry, u->reply, u->groups.items[i]->operation);
 	}
 	row_set_save(&u->groups, u->tx);
+	doubt_neighbors(u);
 	add_staying_rows(u, present);
 	complete_rows(u);
 	u->reply->key = make_key(u);
@@ -311,6 +294,7 @@ static int follow_earlier(const struct undo *u, const Pb__VolumeGroup *g, struct
 	if (g->operation->undoes != u->entry->number)
 		return volumes_check_is_steady(u->store, g, err);
 	name_operation(g, u->reply);
+	u->reply->key = g->operation->id; /* it confirms nothing new, but a plan must have a key */
 	return undo_release_choose(u->tx, u->entry, u->reply, err);
 }
 

@@ -1,3 +1,10 @@
+/*
+ * Begins the undo of an entry whose earlier data is kept on the nodes. It finds each piece by its mark,
+ * gives it a group, and has the groups adopt the kept data together (joint_restore.c).
+ *
+ * Nothing is begun if a piece is gone, is mounted or is on a node that is down, or if data that is used
+ * together would end up on two nodes. Beside a restore, such a piece stays as it is instead.
+ */
 #include "manager/volumes/put_back.h"
 
 #include "base/assert.h"
@@ -9,7 +16,6 @@
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
-#include "manager/volumes/restore_scope.h"
 #include "proto/data/held_data.h"
 
 #include <inttypes.h>
@@ -95,6 +101,22 @@ static char *find_marked(const struct put_back *p, const Pb__ReplacedData *piece
 	return NULL;
 }
 
+/* A node with very many names lists only some of them, and then the cluster's own record has to do. */
+static char *find_unlisted(const struct put_back *p, const Pb__ReplacedData *piece,
+			   const Pb__Node *n)
+{
+	const Pb__DataInventory *inventory = held_data_of(n);
+	const Pb__VolumeCopy *record = copies_find(p->tx, piece->kept, n->id);
+
+	if (inventory->is_complete || record == NULL ||
+	    history_find_maker(p->store, record) != p->entry)
+		return NULL;
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (inventory->items[i]->key == held_data_key(piece->kept))
+			return NULL; /* it has another mark */
+	return sw_strdup(piece->kept);
+}
+
 static bool has_yet_to_put_aside(const struct put_back *p, const Pb__ReplacedData *piece)
 {
 	const Pb__VolumeGroup *g = copies_find_group(p->tx, piece->name);
@@ -164,7 +186,7 @@ static int find_kept(const struct put_back *p, struct returning *x, struct sw_er
 		return sw_fail(err, SW_EPRECOND,
 			       "the earlier data of %.200s is on %s, which is down", x->shown,
 			       row_node_name(p->store, n->id));
-	if ((x->kept = find_marked(p, piece, n)) != NULL)
+	if ((x->kept = find_marked(p, piece, n) ?: find_unlisted(p, piece, n)) != NULL)
 		return 0;
 	if (has_yet_to_put_aside(p, piece))
 		return sw_fail(err, SW_EUNAVAIL, "%s has not put the earlier %.200s aside yet",
@@ -217,8 +239,6 @@ static int check_source_is_there(const struct put_back *p, const struct returnin
 
 static int check_piece(const struct put_back *p, struct returning *x, struct sw_error *err)
 {
-	if (restore_scope_check_no_other_user(p->tx, x->piece->name, p->entry->project, err) != 0)
-		return err->code;
 	if (find_kept(p, x, err) != 0 || check_source_is_there(p, x, err) != 0)
 		return err->code;
 	return x->kept != NULL ? check_kept_is_free(p, x, err) : 0;

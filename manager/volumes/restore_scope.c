@@ -5,6 +5,7 @@
 #include "manager/data/copies.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_data.h"
+#include "proto/backup/backup_snapshot.h"
 #include "proto/container.h"
 #include "proto/data/project_mount.h"
 
@@ -61,33 +62,29 @@ static void add_owners_of(const struct store_tx *tx, const char *member, char **
 	add_users_of(tx, member, owners);
 }
 
-static char *name_others(const struct store_tx *tx, const char *member, const char *stack,
-			 void (*add)(const struct store_tx *, const char *, char ***))
+char *restore_scope_name_others(const struct store_tx *tx, const char *member, const char *stack)
 {
 	sw_autostrv char **owners = NULL;
 	struct sw_buf others = SW_BUF_INIT(4096);
 
 	add_owner(&owners, stack);
-	add(tx, member, &owners);
+	add_owners_of(tx, member, &owners);
 	for (size_t i = 1; owners[i] != NULL; i++)
 		sw_buf_addf(&others, "%s%s", i > 1 ? " and " : "", owners[i]);
 	return others.len > 0 ? sw_buf_take(&others) : NULL;
 }
 
-char *restore_scope_name_others(const struct store_tx *tx, const char *member, const char *stack)
+char *restore_scope_doubt(const struct store_tx *tx, const char *member, const char *stack,
+			  const char *operation)
 {
-	return name_others(tx, member, stack, add_owners_of);
-}
+	sw_autofree char *others = restore_scope_name_others(tx, member, stack);
 
-int restore_scope_check_no_other_user(const struct store_tx *tx, const char *member,
-				      const char *stack, struct sw_error *err)
-{
-	sw_autofree char *others = name_others(tx, member, stack, add_users_of);
-	sw_autofree char *shown = member_display_name(member);
+	if (others == NULL)
+		return NULL;
+	sw_automsg Pb__BackupItem *item = project_describe_data(tx, member, NULL);
+	sw_autofree char *shown = backup_item_display_name(item);
 
-	if (others != NULL)
-		return sw_fail(err, SW_EPRECOND, "%.200s belongs to %.200s too", shown, others);
-	return 0;
+	return sw_asprintf("the %s replaces %s, and so affects %s", operation, shown, others);
 }
 
 /* Restored managers may know a volume by nothing but its name, which begins with its stack's. */

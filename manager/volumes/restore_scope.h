@@ -16,8 +16,8 @@ void restore_scope_describe(const struct store *s, const char *member,
  */
 char *restore_scope_name_others(const struct store_tx *tx, const char *member, const char *stack);
 /**
- * Fails if a service outside `stack` uses the data. Who has declared it does not count, because a
- * volume with a `name:` keeps that owner when its project is renamed.
+ * Returns the sentence with which a plan names those others, or NULL if there are none. `operation` is a
+ * noun such as "undo". Whatever replaces a project's data asks this of each member.
  */
-int restore_scope_check_no_other_user(const struct store_tx *tx, const char *member,
-				      const char *stack, struct sw_error *err) SW_MUST_CHECK;
+char *restore_scope_doubt(const struct store_tx *tx, const char *member, const char *stack,
+			  const char *operation);

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/volumes/joint_restore.h"
 #include "manager/volumes/project_data.h"
 #include "proto/msg.h"
 
@@ -60,15 +61,15 @@ static bool has_generation(const struct store *s, const Pb__Stack *stack,
 	return g != NULL && g->stack_id == stack->id && has_all_files(s, entry);
 }
 
-static bool has_keeping_target(const struct store *s)
+static size_t count_keeping_targets(const struct store *s)
 {
 	struct store_iter it = {0};
+	size_t n = 0;
 
 	for (const struct store_object *o;
 	     (o = store_next(s, PB__KIND__KIND_BACKUP_TARGET, &it)) != NULL;)
-		if (((const Pb__BackupTarget *)o)->spec->keeps_cluster)
-			return true;
-	return false;
+		n += ((const Pb__BackupTarget *)o)->spec->keeps_cluster != 0;
+	return n;
 }
 
 static int compare_generations(const void *a, const void *b)
@@ -118,6 +119,18 @@ static void doubt_failed_release(const struct store_tx *tx, const Pb__DataChange
 			    entry->generation, way));
 }
 
+static int fail_for_image(const Pb__Stack *stack, const char *data, const char *image_line,
+			  struct sw_error *err)
+{
+	sw_autofree char *name = member_display_name(data);
+
+	return sw_fail(
+		err, SW_EPRECOND,
+		"%s was down then, and the earlier %.150s was written by %.150s, which no "
+		"longer runs. Take the project down, undo, and deploy the files of that time",
+		stack->name, name, image_line);
+}
+
 /* No release is on record, so the present one stays, unless it is known not to fit the data. */
 static int keep_release(const struct store_tx *tx, const Pb__Stack *stack,
 			const Pb__DataChange *entry, Pb__StackUndoReply *reply,
@@ -132,13 +145,7 @@ static int keep_release(const struct store_tx *tx, const Pb__Stack *stack,
 				    stack->name, entry->number));
 		return 0;
 	}
-	sw_autofree char *name = member_display_name(piece->name);
-
-	return sw_fail(
-		err, SW_EPRECOND,
-		"%s was down then, and the earlier %.150s was written by %.150s, which no "
-		"longer runs. Take the project down, undo, and deploy the files of that time",
-		stack->name, name, piece->image_line);
+	return fail_for_image(stack, piece->name, piece->image_line, err);
 }
 
 int undo_release_choose(const struct store_tx *tx, const Pb__DataChange *entry,
@@ -161,7 +168,7 @@ int undo_release_choose(const struct store_tx *tx, const Pb__DataChange *entry,
 		return 0;
 	if (has_generation(s, stack, entry))
 		reply->generation = entry->generation;
-	else if (*entry->release != 0 && has_keeping_target(s))
+	else if (*entry->release != 0 && count_keeping_targets(s) > 0)
 		msg_set_str(&reply->release, entry->release);
 	else
 		return sw_fail(
@@ -173,4 +180,36 @@ int undo_release_choose(const struct store_tx *tx, const Pb__DataChange *entry,
 	list_later_deploys(s, stack, entry, reply);
 	doubt_failed_release(tx, entry, reply);
 	return 0;
+}
+
+int undo_release_check_backup(const struct store_tx *tx, const Pb__DataChange *entry,
+			      const Pb__StackUndoRequest *request, struct sw_error *err)
+{
+	const Pb__Stack *stack = project_find_deployed(tx, entry->project);
+
+	for (size_t i = 0; stack != NULL && i < request->n_sources; i++) {
+		const Pb__BackupSnapshot *s = request->sources[i]->snapshot;
+
+		for (size_t k = 0; s != NULL && k < s->n_items; k++) {
+			const Pb__BackupItem *item = s->items[k];
+			sw_autofree char *line =
+				project_find_image_for(tx, stack, item->name, item);
+
+			if (*item->image != 0 && *line != 0 && !sw_streq(line, item->image))
+				return fail_for_image(stack, item->name, item->image, err);
+		}
+	}
+	return 0;
+}
+
+void undo_release_await(const struct store *s, const Pb__DataChange *entry,
+			const Pb__StackUndoReply *plan, Pb__GroupOperation *op)
+{
+	/* Of several targets that keep releases, the one that has the backup is asked. */
+	bool names_target = entry->n_backups > 0 && count_keeping_targets(s) > 1;
+
+	op->awaits_release = false;
+	if (undo_release_changes(plan))
+		joint_restore_await_release(op, plan->generation, plan->release,
+					    names_target ? entry->backups[0]->target : "");
 }

@@ -451,6 +451,13 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .cause = "A move from Docker was interrupted, so the project may run on neither "
 			  "side.",
 		 .remedy = "Run the command again, or add --back to return the project to Docker."},
+	[PROBLEM_DATA_CHANGING] =
+		{"data-changing", ABOUT_PROJECT, SEVERITY(NOTICE), KEY_BY_TITLE,
+		 .title = "The data of {PROJECT} is being replaced", .next_step = "",
+		 .cause = "A restore, an undo or a promotion is under way. Until it has ended, all "
+			  "other changes of the project are refused. This raises no alert.",
+		 .remedy = "Wait for its end, or cancel it.", .is_remark = true,
+		 .raises_no_alert = true},
 	[PROBLEM_NEWER_IMAGE] =
 		{"newer-image", ABOUT_PROJECT, SEVERITY(NOTICE), KEY_BY_TITLE,
 		 .title = "A newer image exists for {PROJECT}",

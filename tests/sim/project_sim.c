@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/volumes/joint_restore.h"
 #include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_restore.h"
 #include "proto/msg.h"
@@ -139,8 +140,17 @@ static bool is_held(void)
 	return group_operation(group_of(DB))->stopped_ms != 0;
 }
 
+static void take_release(void)
+{
+	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
+
+	REQUIRE(joint_restore_take_release(tx, "shop", group_of(DB)->operation->id,
+					   &(struct sw_error){0}) == 0);
+	REQUIRE(managers_commit(tx) == 0);
+}
+
 /* Were the data replaced sooner, the release that is being given up would start on it. */
-static void restore_with_release(bool client_lives)
+static void restore_with_release(bool is_deployed)
 {
 	request_restore("brings_release: true");
 	tick_until(is_held);
@@ -148,13 +158,13 @@ static void restore_with_release(bool client_lives)
 		tick();
 		REQUIRE(!w.has_switched);
 	}
-	if (client_lives)
-		request_restore("has_deployed_release: true");
+	if (is_deployed)
+		take_release();
 	tick_until(is_all_well);
-	REQUIRE(w.has_switched == client_lives);
+	REQUIRE(w.has_switched == is_deployed);
 }
 
-static void try_restore_with_release(bool client_lives)
+static void try_restore_with_release(bool is_deployed)
 {
 	int status = 0;
 
@@ -162,7 +172,7 @@ static void try_restore_with_release(bool client_lives)
 	pid_t pid = fork();
 
 	if (pid == 0) {
-		restore_with_release(client_lives);
+		restore_with_release(is_deployed);
 		_exit(0);
 	}
 	REQUIRE(pid > 0 && waitpid(pid, &status, 0) == pid && status == 0);
@@ -206,8 +216,8 @@ static bool run(void *arg, uint64_t seed)
 	int n_backup_steps = go_through("backup", N_FAULTS, suffer_in_backup);
 
 	REQUIRE(has_whole_snapshot());
-	try_restore_with_release(/* client_lives */ true);
-	try_restore_with_release(/* client_lives */ false);
+	try_restore_with_release(/* is_deployed */ true);
+	try_restore_with_release(/* is_deployed */ false);
 	restore();
 	int n_restore_steps = go_through("restore", N_FAULTS, suffer_in_restore);
 

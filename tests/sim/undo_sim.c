@@ -1,12 +1,14 @@
 /*
  * Undoes an entry of a project's history, and then that undo. Before each tick of both, a copy of the
- * process takes each fault of a node, of the leader and of the client. The store, the leader, the
- * calls, the assigner and the nodes' plans are real. The invariants are in docs/protocols/history.md.
+ * process takes each fault of a node and of the leader. The client is gone for good once an undo has
+ * begun. The store, the leader, the calls, the assigner and the nodes' plans are real. The invariants are in docs/protocols/history.md.
  */
 #include "tests/sim/undo_sim.h"
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/control/backup/awaited_releases.h"
+#include "manager/volumes/joint_restore.h"
 #include "proto/data/held_data.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
@@ -15,7 +17,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { CLIENT_DEATH = N_FAULTS, CLIENT_STALL, N_UNDO_FAULTS };
+enum { SLOW_RELEASE = N_FAULTS, N_UNDO_FAULTS }; /* as when a target is slow to give it */
 enum { RELEASE_WAIT_TICKS = 2 * 60 * 1000 / TICK_MS, DAY_MS = 24 * 3600 * 1000 };
 
 static struct {
@@ -28,9 +30,7 @@ static struct {
 	struct before wanted;
 	unsigned old_release;
 	size_t n_old_entries;
-	/* The client. */
-	uint64_t operation_id;
-	uint64_t generation; /* that it has yet to deploy, or 0 */
+	Pb__GroupOperation *deploying; /* whose release the leader has begun to deploy, or NULL */
 	int stalled_ticks;
 } undo;
 
@@ -125,24 +125,20 @@ static void begin_undo(void)
 	if (call(ctl_tx_for_stack_undo, r, reply, &err) != 0)
 		sim_fail(err.msg, __func__);
 	REQUIRE(reply->operation_id != 0);
-	undo.operation_id = reply->operation_id;
-	undo.generation = plan->generation;
+	msg_free((ProtobufCMessage *)take_ptr(&undo.deploying));
 	undo.stalled_ticks = 0;
 }
 
-/* A client that has stalled makes this call however late it is, so it is the leader that must refuse. */
+/* ---- the leader's deploy (manager/control/backup/awaited_releases.c) ---- */
+
+/* A slow attempt goes on however late it is, so it is the transaction that must be refused. */
 static void deploy_release(void)
 {
-	Pb__StackRollbackRequest r = PB__STACK_ROLLBACK_REQUEST__INIT;
+	sw_automsg Pb__GroupOperation *op = take_ptr(&undo.deploying);
+	const Pb__StackRollbackRequest r = awaited_release_make_rollback(op);
 	sw_automsg Pb__StackApplyReply *reply = msg_new(&pb__stack_apply_reply__descriptor);
 	bool is_awaited = group_of(DB)->state != PB__GROUP_STATE__GROUP_STEADY;
 	struct sw_error err;
-
-	r.ref = "shop";
-	r.generation = undo.generation;
-	r.operation_id = undo.operation_id;
-	r.undoes = undo.wanted.number;
-	undo.generation = 0;
 	int rc = call(ctl_tx_for_stack_rollback, &r, reply, &err);
 
 	if (rc != 0 && is_awaited)
@@ -150,13 +146,14 @@ static void deploy_release(void)
 	REQUIRE((rc == 0) == is_awaited);
 }
 
-static void run_client(void)
+static void run_deployer(void)
 {
-	if (undo.stalled_ticks > 0) {
+	for (int v = 0; v < N_VOLUMES && undo.deploying == NULL; v++)
+		if (joint_restore_needs_release(group_of(v)))
+			undo.deploying = msg_clone_of(Pb__GroupOperation, group_of(v)->operation);
+	if (undo.stalled_ticks > 0)
 		undo.stalled_ticks--;
-		return;
-	}
-	if (undo.generation != 0 && group_operation(group_of(DB))->stopped_ms != 0 && below(4) == 0)
+	else if (undo.deploying != NULL && below(4) == 0)
 		deploy_release();
 }
 
@@ -229,7 +226,7 @@ void tick(void)
 	check_switch();
 	if (!undo.is_under_way)
 		return;
-	run_client();
+	run_deployer();
 	world_check_no_mix();
 	check_releases();
 	check_entries();
@@ -295,9 +292,7 @@ static void suffer(int number)
 {
 	struct node *dead = number < N_FAULTS ? strike(number) : NULL;
 
-	if (number == CLIENT_DEATH)
-		undo.generation = 0;
-	if (number == CLIENT_STALL && undo.generation != 0) {
+	if (number == SLOW_RELEASE && group_operation(group_of(DB))->awaits_release) {
 		undo.stalled_ticks = RELEASE_WAIT_TICKS - 10 + below(LONG_TICKS / 3);
 		tick_for(undo.stalled_ticks + LONG_TICKS);
 	}
@@ -324,6 +319,7 @@ static bool run(void *arg, uint64_t seed)
 
 	(void)arg;
 	memset(&old, 0, sizeof old);
+	msg_free((ProtobufCMessage *)undo.deploying);
 	memset(&undo, 0, sizeof undo);
 	world_begin(seed, /* pins_services */ false);
 	come_to_rest();

@@ -427,6 +427,9 @@ static const struct problem_case {
 	 "} }"},
 	{"adoption-unfinished", "The move of wiki is unfinished", BY_TITLE, "wiki", "",
 	 begin_to_adopt},
+	{"data-changing", "The data of shop is being replaced", BY_TITLE, "shop",
+	 "VOLUME_GROUP g members { name: shop_a } state: GROUP_UNPACKING "
+	 "operation { project: shop joint_ids: g }"},
 	{"newer-image", "A newer image exists for shop", NOT_IN_0_4, "shop shop_db",
 	 "SERVICE shop spec { task { container { image: \"db:1@sha256:1\" } } }", move_the_tag},
 	{"node-down", "n2 is down", BY_NODES, "n2", DOWN("n2")},

@@ -2,6 +2,7 @@
 // with: lib/msg_text.c
 /* Tests when the leader refuses to put kept data back, and that it then changes nothing. */
 #include "base/str.h"
+#include "manager/control/operator/scoped_writes.h"
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
 #include "manager/volumes/history_view.h"
@@ -240,14 +241,115 @@ static void test_other_data_under_the_name_is_not_put_back(void **state)
 	expect_refusal(0, "n1 no longer has the earlier data of shop_rows");
 }
 
-static void test_a_neighbor_is_not_affected(void **state)
+static void test_a_neighbor_is_named(void **state)
 {
 	(void)state;
 	report_kept();
 	deploy("name: \"blog\" " SERVICE("blog_look", ROWS ".kept-1", "db:1"));
 	expect_refusal(0, "shop_rows.kept-1 is in use by blog_look.1");
 	deploy("name: \"blog\" " SERVICE("blog_look", ROWS, "db:1"));
-	expect_refusal(0, "shop_rows belongs to the stack blog too");
+	assert_string_equal(undo(0), "");
+	assert_int_equal(plan->n_doubts, 1);
+	assert_string_equal(plan->doubts[0],
+			    "the undo replaces shop_rows, and so affects the stack blog");
+}
+
+static void test_a_yes_does_not_cover_a_later_neighbor(void **state)
+{
+	(void)state;
+	report_kept();
+	assert_string_equal(undo(0), "");
+	uint64_t key = plan->key;
+
+	deploy("name: \"blog\" " SERVICE("blog_look", ROWS, "db:1"));
+	expect_refusal(key, "the project has changed since the plan was shown");
+}
+
+static void test_a_limit_of_the_inventory_is_no_loss_of_data(void **state)
+{
+	(void)state;
+	report_kept();
+	list_inventory(NULL, "", 0, 0);
+	struct store_tx *tx = begin();
+
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->description->data->is_complete =
+		false;
+	finish(tx);
+	assert_string_equal(undo(0), "");
+	assert_string_equal(plan->data[0]->from, ROWS ".kept-1");
+}
+
+/* As the leader's writes do, this checks the whole transaction. Returns the error, or "". */
+static const char *try_change(ctl_build_tx_fn *build, const ProtobufCMessageDescriptor *type,
+			      const char *text)
+{
+	sw_automsg ProtobufCMessage *request = msg_text_read(type, text);
+	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
+	struct store_tx *tx = begin();
+	int rc = build(&w->control, tx, request, &reply->base, &w->err)
+			 ?: ctl_check_tx(&w->control, tx, &w->err);
+
+	store_tx_free(tx);
+	return rc != 0 ? w->err.msg : "";
+}
+
+static void test_nothing_else_changes_the_project_meanwhile(void **state)
+{
+	static const char refusal[] =
+		"nothing was changed, because the undo of d1 is replacing the data of shop. Wait "
+		"until "
+		"\"swarmctl explain shop\" no longer shows that, or end it with \"swarmctl stack "
+		"restore --cancel shop\"";
+
+	(void)state;
+	report_kept();
+	deploy(SHOP("db:2"));
+	begin_undo();
+	assert_string_equal(try_change(ctl_tx_for_stack_apply, &pb__stack_apply_request__descriptor,
+				       "spec { " SHOP("db:3") " }"),
+			    refusal);
+	assert_string_equal(try_change(ctl_tx_for_stack_rollback,
+				       &pb__stack_rollback_request__descriptor, "ref: shop"),
+			    refusal);
+	assert_string_equal(
+		try_change(ctl_tx_for_stack_apply, &pb__stack_apply_request__descriptor,
+			   "spec { name: blog " SERVICE("blog_db", "blog_rows", "db:1") " }"),
+		"");
+}
+
+static void test_a_running_command_is_ended_before_the_switch(void **state)
+{
+	(void)state;
+	report_kept();
+	struct store_tx *tx = begin();
+	Pb__Service *import = msg_text_read(&pb__service__descriptor,
+					    "id: import one_off: true spec { name: shop_import "
+					    "mode: REPLICATED_JOB replicas: 1 "
+					    "task { container { image: app } } }");
+	Pb__Task *task = msg_text_read(&pb__task__descriptor,
+				       "id: importing service_id: import node_id: 1 slot: 1 "
+				       "state: TASK_RUNNING desired: TASK_RUNNING");
+	uint64_t id = import->id;
+
+	import->stack_id = find_service(w, "shop_db")->stack_id;
+	store_tx_create(tx, PB__KIND__KIND_SERVICE, import);
+	store_tx_create(tx, PB__KIND__KIND_TASK, task);
+	finish(tx);
+	begin_undo();
+	tx = begin();
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(w->store, find_service(w, "shop_db")->id, &it)) != NULL;)
+		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, t->id))->state =
+			PB__TASK_STATE__TASK_SHUTDOWN;
+	finish(tx);
+	let_time_pass(200);
+	assert_true(store_service(w->store, id)->removing);
+	assert_int_equal(history_find(w->store, "shop", 0)->number, 1);
+	settle_tasks();
+	let_time_pass(200);
+	assert_int_equal(history_find(w->store, "shop", 0)->undoes, 1);
 }
 
 static void test_a_projects_former_name_is_no_neighbor(void **state)
@@ -457,7 +559,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_a_lost_report_does_not_lose_the_kept_data),
 		TEST(test_other_data_under_the_name_is_not_put_back),
-		TEST(test_a_neighbor_is_not_affected),
+		TEST(test_a_neighbor_is_named),
+		TEST(test_a_yes_does_not_cover_a_later_neighbor),
+		TEST(test_a_limit_of_the_inventory_is_no_loss_of_data),
+		TEST(test_nothing_else_changes_the_project_meanwhile),
+		TEST(test_a_running_command_is_ended_before_the_switch),
 		TEST(test_a_projects_former_name_is_no_neighbor),
 		TEST(test_what_the_backup_lacks_is_put_back_with_it),
 		TEST(test_the_backup_returns_even_if_that_is_gone),

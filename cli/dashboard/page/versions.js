@@ -59,7 +59,7 @@ async function generationRow(generation, previous, isCurrent, item, signal) {
 		html('td', lines.slice(0, CHANGES_MAX),
 			lines.length > CHANGES_MAX && `and ${lines.length - CHANGES_MAX} more`,
 			item && describeEntry(item),
-			generation.failed && html('div.bad', 'Failed and was rolled back.')),
+			generation.failed && html('div.bad', 'This release has failed.')),
 		html('td', isCurrent ? 'current'
 			: rollBackButton(() => rollBackStack(generation.spec.name, generation.generation)),
 		item && [' ', undoButton(item)]));

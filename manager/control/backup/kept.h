@@ -36,3 +36,6 @@ int kept_check_target_change(const struct store *s, bool is_local,
 /** Tells the client of a rollback to `g` if only a target may have that generation's sent files. */
 void kept_note_rollback(const struct store *s, const Pb__StackGeneration *g,
 			Pb__StackApplyReply *reply);
+/** Reads the release that the operation awaits from its target, and deploys it as by ctl_start_own_write. */
+void kept_deploy_awaited(struct control *c, const Pb__GroupOperation *op, ctl_write_cb *on_end,
+			 void *arg);

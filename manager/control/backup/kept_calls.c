@@ -76,7 +76,32 @@ struct load {
 	enum purpose purpose;
 	Pb__KeptReleaseRequest *request;
 	struct sw_buf release;
+	/* The leader's own deploy has these instead of a caller. */
+	char *actor;
+	ctl_write_cb *on_end;
+	void *on_end_arg;
 };
+
+static void load_free(struct load *load)
+{
+	struct control *c = load->control;
+
+	if (load->release.len > 0)
+		sw_wipe(load->release.data, load->release.len);
+	sw_buf_fini(&load->release);
+	msg_free(&load->request->base);
+	free(load->actor);
+	free(load);
+	sw_refcount_release(&c->refcount);
+}
+
+static void load_answer(const struct load *load, const struct sw_error *err)
+{
+	if (load->caller != NULL)
+		rpc_stream_finish(load->caller, err);
+	else if (load->on_end != NULL)
+		load->on_end(load->on_end_arg, err);
+}
 
 static void load_on_caller_gone(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
@@ -125,30 +150,29 @@ static int deploy(struct load *load, struct sw_error *err)
 		request->dry_run = true;
 		request->risk_terms = take_ptr(&load->request->risk_terms);
 	}
-	ctl_start_write(load->control, load->caller, &request->base, &write);
+	if (load->caller != NULL)
+		ctl_start_write(load->control, load->caller, &request->base, &write);
+	else
+		ctl_start_own_write(load->control, load->actor, &request->base, &write,
+				    load->on_end, load->on_end_arg);
 	return 0;
 }
 
 static void load_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct load *load = arg;
-	struct control *c = load->control;
 	struct sw_error err = *status;
+	bool is_awaited = load->caller != NULL || load->on_end != NULL;
 
 	(void)s;
-	if (load->caller != NULL) {
+	if (load->caller != NULL)
 		rpc_stream_set_ops(load->caller, NULL, NULL);
-		if (err.code == 0 && c->refcount.closing)
-			sw_fail(&err, SW_ECANCELED, "this manager is stopping: try again");
-		if (err.code != 0 || load->purpose == PURPOSE_FETCH || deploy(load, &err) != 0)
-			rpc_stream_finish(load->caller, &err);
-	}
-	if (load->release.len > 0)
-		sw_wipe(load->release.data, load->release.len);
-	sw_buf_fini(&load->release);
-	msg_free(&load->request->base);
-	free(load);
-	sw_refcount_release(&c->refcount);
+	if (err.code == 0 && load->control->refcount.closing)
+		sw_fail(&err, SW_ECANCELED, "this manager is stopping: try again");
+	if (is_awaited &&
+	    (err.code != 0 || load->purpose == PURPOSE_FETCH || deploy(load, &err) != 0))
+		load_answer(load, &err);
+	load_free(load);
 }
 
 /* A target that no longer keeps the cluster, or is another cluster's, may have releases too. */
@@ -244,10 +268,22 @@ static int check_request(const struct store *s, const Pb__KeptReleaseRequest *r,
 	return 0;
 }
 
-static void start_load(struct control *c, struct rpc_stream *s, const Pb__KeptReleaseRequest *r,
-		       enum purpose purpose)
+static struct load *load_new(struct control *c, struct rpc_stream *caller,
+			     const ProtobufCMessage *request, enum purpose purpose)
 {
-	const bool deploys = purpose != PURPOSE_FETCH;
+	struct load *load = sw_new(struct load);
+
+	*load = (struct load){c, caller, .purpose = purpose, .request = msg_clone(request),
+			      .release = SW_BUF_INIT(RELEASE_MAX_BYTES)};
+	sw_refcount_acquire(&c->refcount);
+	return load;
+}
+
+static int ask_runner(struct load *load, struct sw_error *err)
+{
+	struct control *c = load->control;
+	const Pb__KeptReleaseRequest *r = load->request;
+	const bool deploys = load->purpose != PURPOSE_FETCH;
 	static const struct rpc_method method = {RPC_Peer_KeptLoad};
 	static const struct rpc_stream_ops caller_ops = {.on_end = load_on_caller_gone};
 	static const struct rpc_stream_ops ops = {.on_message = load_on_event,
@@ -255,14 +291,11 @@ static void start_load(struct control *c, struct rpc_stream *s, const Pb__KeptRe
 	sw_automsg Pb__KeptLoadRequest *request = msg_new(&pb__kept_load_request__descriptor);
 	const Pb__BackupTarget *target = NULL;
 	const Pb__Node *runner = NULL;
-	struct sw_error err;
 
-	if (check_request(c->env.store, r, deploys, &err) != 0 ||
-	    find_target(c->env.store, r->target, &target, &err) != 0 ||
-	    volumes_find_runner(c->env.store, target->spec, &runner, &err) != 0) {
-		rpc_stream_finish(s, &err);
-		return;
-	}
+	if (check_request(c->env.store, r, deploys, err) != 0 ||
+	    find_target(c->env.store, r->target, &target, err) != 0 ||
+	    volumes_find_runner(c->env.store, target->spec, &runner, err) != 0)
+		return err->code;
 	request->target = msg_clone_of(Pb__BackupTargetSpec, target->spec);
 	request->only_reads = deploys;
 	msg_set_str(&request->stack, r->stack);
@@ -270,36 +303,57 @@ static void start_load(struct control *c, struct rpc_stream *s, const Pb__KeptRe
 		msg_set_str(&request->release, r->release);
 	else if (!r->is_for_rollback)
 		ask_for_current(c->env.store, request);
-	else if (ask_for_generation(c->env.store, r, request, &err) != 0) {
-		rpc_stream_finish(s, &err);
-		return;
-	}
-	struct load *load = sw_new(struct load);
-
-	*load = (struct load){c, s, .purpose = purpose,
-			      .request = msg_clone_of(Pb__KeptReleaseRequest, r),
-			      .release = SW_BUF_INIT(RELEASE_MAX_BYTES)};
-	sw_refcount_acquire(&c->refcount);
-	rpc_stream_set_ops(s, &caller_ops, load);
+	else if (ask_for_generation(c->env.store, r, request, err) != 0)
+		return err->code;
+	if (load->caller != NULL)
+		rpc_stream_set_ops(load->caller, &caller_ops, load);
 	load->agent =
 		rpc_call(ctl_get_or_open_channel(c, runner), &method, LOAD_TIMEOUT_MS, &ops, load);
 	(void)!rpc_stream_send(load->agent, &request->base); /* a new stream has room */
 	rpc_stream_half_close(load->agent);
+	return 0;
+}
+
+static void load_start(struct load *load)
+{
+	struct sw_error err;
+
+	if (ask_runner(load, &err) == 0)
+		return;
+	load_answer(load, &err);
+	load_free(load);
+}
+
+void kept_deploy_awaited(struct control *c, const Pb__GroupOperation *op, ctl_write_cb *on_end,
+			 void *arg)
+{
+	Pb__KeptReleaseRequest request = PB__KEPT_RELEASE_REQUEST__INIT;
+
+	request.target = op->release->target;
+	request.stack = op->project;
+	request.release = op->release->release;
+	request.operation_id = op->id;
+	struct load *load = load_new(c, /* caller */ NULL, &request.base, PURPOSE_DEPLOY);
+
+	load->actor = sw_strdup(op->actor);
+	load->on_end = on_end;
+	load->on_end_arg = arg;
+	load_start(load);
 }
 
 static void on_fetch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	start_load(arg, s, (const Pb__KeptReleaseRequest *)m, PURPOSE_FETCH);
+	load_start(load_new(arg, s, m, PURPOSE_FETCH));
 }
 
 static void on_deploy(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	start_load(arg, s, (const Pb__KeptReleaseRequest *)m, PURPOSE_DEPLOY);
+	load_start(load_new(arg, s, m, PURPOSE_DEPLOY));
 }
 
 static void on_plan(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	start_load(arg, s, (const Pb__KeptReleaseRequest *)m, PURPOSE_PLAN);
+	load_start(load_new(arg, s, m, PURPOSE_PLAN));
 }
 
 const struct rpc_method control_kept_methods[] = {

@@ -13,6 +13,7 @@
 #include "manager/scope/claimed_volumes.h"
 #include "manager/scope/gifts.h"
 #include "manager/scope/owner.h"
+#include "manager/volumes/one_change.h"
 #include "proto/data/volume_group.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -127,7 +128,8 @@ int ctl_check_tx(const struct control *c, const struct store_tx *tx, struct sw_e
 		return err->code;
 	if (r != NULL && r->is_scoped && scope_check_tx(tx, r->projects, r->n_projects, err) != 0)
 		return err->code;
-	if (secret_variables_check_tx(c, tx, err) != 0 || writers_check_tx(tx, err) != 0)
+	if (one_change_check_tx(tx, err) != 0 || secret_variables_check_tx(c, tx, err) != 0 ||
+	    writers_check_tx(tx, err) != 0)
 		return err->code;
 	return http_check_tx(tx, err) ?: store_tx_check_format_version(tx, err);
 }
