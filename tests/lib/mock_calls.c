@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/client.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/rpc/link.h"
 #include "tests/lib/mock_client.h"
@@ -131,6 +132,12 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return s->queued_bytes;
+}
+
+uint32_t rpc_stream_peer_release(const struct rpc_stream *s)
+{
+	(void)s;
+	return newest_supported_format;
 }
 
 void rpc_stream_notify_when_empty(struct rpc_stream *s)

@@ -9,6 +9,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 #include "proto/rpc/dialer.h"
@@ -132,6 +133,12 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n)
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return s->send_capacity == 0;
+}
+
+uint32_t rpc_stream_peer_release(const struct rpc_stream *s)
+{
+	(void)s;
+	return newest_supported_format;
 }
 
 void rpc_stream_notify_when_empty(struct rpc_stream *s)

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/cmd.h"
+#include "proto/format_version.h"
 #include "proto/rpc/link.h"
 
 #include <arpa/inet.h>
@@ -89,6 +90,12 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return 0;
+}
+
+uint32_t rpc_stream_peer_release(const struct rpc_stream *s)
+{
+	(void)s;
+	return newest_supported_format;
 }
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)

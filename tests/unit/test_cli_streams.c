@@ -11,6 +11,7 @@
 #include "base/str.h"
 #include "cli/backup/passphrase.h"
 #include "cli/cmd/cmd.h"
+#include "proto/format_version.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"
 #include "proto/rpc/link.h"
@@ -140,6 +141,12 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return 0;
+}
+
+uint32_t rpc_stream_peer_release(const struct rpc_stream *s)
+{
+	(void)s;
+	return newest_supported_format;
 }
 
 /* No command under test calls this, but the linker needs it. */

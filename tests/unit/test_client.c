@@ -12,6 +12,7 @@
 #include "cli/command.h"
 #include "cli/dashboard/dashboard.h"
 #include "cli/image/build.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 #include "proto/rpc/link.h"
@@ -177,6 +178,12 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return (size_t)s->n_sent * MESSAGE_SIZE;
+}
+
+uint32_t rpc_stream_peer_release(const struct rpc_stream *s)
+{
+	(void)s;
+	return newest_supported_format;
 }
 
 /* No command under test calls this, but the linker needs it. */
