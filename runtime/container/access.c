@@ -65,8 +65,8 @@ enum rt_locality rt_path_locality(const char *path, char *mounts)
 	bool has_network_mount = false;
 	size_t longest_match_len = 0;
 	FILE *table = fmemopen(mounts, strlen(mounts) + 1, "r");
-	char line[3 *
-		  PATH_MAX]; /* the rest of a longer line is among the options, and is skipped */
+	/* The rest of a longer line is among the options, and is skipped. */
+	char line[3 * PATH_MAX];
 
 	if (table == NULL)
 		return RT_PATH_REMOTE;

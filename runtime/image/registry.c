@@ -235,6 +235,11 @@ static void configure_file_body(const struct img_registry *r, struct registry_fi
 	r->lib->easy_setopt(r->curl, CURLOPT_SEEKDATA, body);
 }
 
+int img_registry_load_curl(struct img_registry *r, struct sw_error *err)
+{
+	return r->curl != NULL ? 0 : sw_curl_open(&r->lib, &r->curl, err);
+}
+
 char *img_url_host(const struct img_registry *r, const char *url)
 {
 	CURLU *parsed = r->lib->url();
@@ -339,9 +344,7 @@ int img_registry_send(struct registry_call *c, const char *auth_header, const ch
 	const struct curl_lib *lib;
 	CURLcode rc;
 	CURL *handle;
-	int setup_rc = c->registry->curl != NULL
-			       ? 0
-			       : sw_curl_open(&c->registry->lib, &c->registry->curl, err);
+	int setup_rc = img_registry_load_curl(c->registry, err);
 
 	c->status = 0;
 	c->retry_after_s = 0;

@@ -271,7 +271,10 @@ static int request_with_login(struct registry_call *c, const char *accept, int64
 			      struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
-	sw_autofree char *host = img_url_host(c->registry, c->url);
+
+	if (img_registry_load_curl(r, err) != 0)
+		return err->code;
+	sw_autofree char *host = img_url_host(r, c->url);
 	sw_autofree char *server =
 		sw_asprintf("%.*s://%s", (int)strcspn(c->url, ":"), c->url, host);
 

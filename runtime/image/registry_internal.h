@@ -109,5 +109,7 @@ int img_registry_wait(const struct registry_call *c, struct sw_error *err) SW_MU
 /** Sits out the rest of a pause that the watcher has interrupted, if any. */
 int img_registry_finish_wait(struct img_registry *r, struct sw_error *err) SW_MUST_CHECK;
 void img_registry_end_outage(struct img_registry *r);
+/** Loads libcurl, unless `r` has it already. img_url_host needs it. */
+int img_registry_load_curl(struct img_registry *r, struct sw_error *err) SW_MUST_CHECK;
 /** Returns "reg:5000" for "https://user@reg:5000/v2/". The caller frees the result. */
 char *img_url_host(const struct img_registry *r, const char *url);

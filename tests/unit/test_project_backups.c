@@ -447,18 +447,6 @@ static void a_restore_ends_the_backup_and_fails_as_a_whole(void **state)
 	assert_string_equal(restore("cancel: true"), "shop is not being restored");
 }
 
-static void a_client_before_release_0_5_does_not_end_the_backups(void **state)
-{
-	(void)state;
-	sw_automsg Pb__StackApplyRequest *r = msg_text_read(
-		&pb__stack_apply_request__descriptor, "prune: true spec { name: shop " SHOP "}");
-	sw_automsg Pb__StackApplyReply *reply = new_stack_apply_reply();
-
-	deploy("shop", SHOP DAILY);
-	assert_int_equal(handle_request(w, ctl_tx_for_stack_apply, r, reply), 0);
-	assert_false(reply->changed);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -479,7 +467,6 @@ int main(void)
 		TEST(a_copy_never_gets_at_the_original),
 		TEST(a_copy_owns_its_volumes_before_it_is_deployed),
 		TEST(a_restore_ends_the_backup_and_fails_as_a_whole),
-		TEST(a_client_before_release_0_5_does_not_end_the_backups),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

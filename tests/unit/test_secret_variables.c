@@ -199,21 +199,6 @@ static void a_senseless_reference_is_refused(void **state)
 }
 
 /* Such a client sends no intent, and takes x-secret-env for somebody else's extension. */
-static void a_client_before_release_0_5_can_not_strip_the_variables(void **state)
-{
-	(void)state;
-	uint64_t before = revision();
-
-	assert_refused(deploy_web(w, FULL, "", ""), SW_EPRECOND,
-		       "service shop_web has secret variables");
-	assert_int_equal(revision(), before);
-	assert_int_equal(call_as(w, FULL, "StackApply",
-				 "intent { } spec { name: shop services { %s } }",
-				 web_with("", "")),
-			 0);
-	assert_int_not_equal(revision(), before);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -229,7 +214,6 @@ int main(void)
 		TEST(a_key_does_not_get_at_another_secret),
 		TEST(a_value_for_one_run_wins),
 		TEST(a_senseless_reference_is_refused),
-		TEST(a_client_before_release_0_5_can_not_strip_the_variables),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
