@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "tests/lib/sandbox.h"
 
+#include <dlfcn.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -256,17 +257,23 @@ static char *easy_escape(CURL *h, const char *text, int n)
 
 int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *err)
 {
-	static const struct curl_lib lib = {.easy_cleanup = free,
-					    .easy_escape = easy_escape,
-					    .easy_getinfo = easy_getinfo,
-					    .easy_perform = easy_perform,
-					    .easy_setopt = easy_setopt,
-					    .free = free,
-					    .getdate = parse_date,
-					    .slist_append = add_header,
-					    .slist_free_all = free_headers};
+	static struct curl_lib lib = {.easy_cleanup = free,
+				      .easy_escape = easy_escape,
+				      .easy_getinfo = easy_getinfo,
+				      .easy_perform = easy_perform,
+				      .easy_setopt = easy_setopt,
+				      .free = free,
+				      .getdate = parse_date,
+				      .slist_append = add_header,
+				      .slist_free_all = free_headers};
+
+	void *real = dlopen("libcurl.so.4", RTLD_NOW); /* parsing a URL needs no fake */
 
 	(void)err;
+	*(void **)&lib.url = dlsym(real, "curl_url");
+	*(void **)&lib.url_cleanup = dlsym(real, "curl_url_cleanup");
+	*(void **)&lib.url_get = dlsym(real, "curl_url_get");
+	*(void **)&lib.url_set = dlsym(real, "curl_url_set");
 	*ret_lib = &lib;
 	*ret = sw_new(struct request);
 	return 0;

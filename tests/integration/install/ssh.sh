@@ -25,7 +25,7 @@ on_laptop=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir"
 client() { "${on_laptop[@]}" "$bin/swarmctl" "$@"; }
 init() { client init --method archive --skip-check clock --docker-stand-in "$@"; }
 add() { client node add --method archive --skip-check clock "$@"; }
-versions() { client node ls --format '{{.Hostname}}={{.EngineVersion}}' | sort | xargs; }
+versions() { client node ls --format '{{.Hostname}}={{.EngineVersion}}' 2>"$work_dir/warnings" | sort | xargs; }
 context_hosts() { sed 's/.*@//' .config/swarm/contexts/n1.ctx | xargs; }
 
 echo "== bad input"
@@ -155,6 +155,7 @@ check "a release that does not take effect stops the upgrade" \
 	output_matches "stopped: n. does not report" not client cluster upgrade --release broken --timeout 1s
 check "the cluster is upgraded from a URL" client cluster upgrade --release "file://$work_dir/next"
 check "every node has the release" output_is "n1=0.8.0 n2=0.8.0 n3=0.8.0" versions
+check "the client warns that it is outdated" output_matches "this is swarmctl 0.7, but the cluster runs 0.8" cat "$work_dir/warnings"
 check "no manager awaits its restart" output_is "" find "$run_dir"/n*/run -maxdepth 1 -name manager.outdated
 check "a second run skips every node" output_is 3 grep -c "already has" <(client cluster upgrade)
 
