@@ -183,7 +183,7 @@ static void record_offer(struct store_tx *tx, const Pb__StackGeneration *g, cons
 		return;
 	Pb__VolumeCopy *c = store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, old->id);
 
-	if (c->hidden_from == NULL) { /* release 0.4 kept no such record */
+	if (c->hidden_from == NULL) { /* format 0.4 had no such record */
 		c->hidden_from = place_record(now, g->spec->name, s, offer->slot);
 		c->hidden_from->is_notice = true;
 		msg_set_str(&c->hidden_from->own_path, offer->own_path);

@@ -19,6 +19,7 @@ enum {
 /* Among equally urgent problems, this is the order of the list. */
 static void (*const sources[])(struct survey *) = {
 	survey_managers,
+	survey_unfinished_upgrade,
 	survey_restored_cluster,
 	survey_nodes,
 	survey_services,

@@ -70,3 +70,4 @@ void survey_webhooks(struct survey *sv);
 void survey_changes(struct survey *sv);
 void survey_newer_images(struct survey *sv);
 void survey_outdated_clients(struct survey *sv);
+void survey_unfinished_upgrade(struct survey *sv);

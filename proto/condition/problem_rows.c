@@ -552,6 +552,13 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .title = "{COUNT} unreachable", .next_step = "swarmctl node ls",
 		 .cause = "The leader hears nothing from some managers, but still has a majority.",
 		 .remedy = "Start them, or demote and remove those that are lost."},
+	[PROBLEM_UPGRADE_UNFINISHED] =
+		{"upgrade-unfinished", ABOUT_CLUSTER, SEVERITY(UPDATE), KEY_BY_TITLE,
+		 .title = "The cluster takes no changes until all nodes are upgraded",
+		 .next_step = "swarmctl cluster upgrade",
+		 .cause =
+			 "An upgrade has skipped a release, and some nodes still have the old one.",
+		 .remedy = "Upgrade those nodes, or remove the ones that are gone."},
 	[PROBLEM_CLUSTER_PAUSED] =
 		{"cluster-paused", ABOUT_CLUSTER, SEVERITY(UPDATE), KEY_BY_TITLE,
 		 .title = "This restored cluster is paused", .next_step = "swarmctl cluster resume",

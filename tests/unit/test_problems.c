@@ -455,6 +455,8 @@ static const struct problem_case {
 	 fill_a_managers_disk},
 	{"managers-unreachable", "1 of 3 managers is unreachable", BY_TITLE, "cluster", "",
 	 lose_a_manager},
+	{"upgrade-unfinished", "The cluster takes no changes until all nodes are upgraded",
+	 BY_TITLE, "cluster", "CLUSTER 1 format_version: 3"},
 	{"cluster-paused", "This restored cluster is paused", NOT_IN_0_4, "cluster",
 	 "CLUSTER 1 pause { }"},
 	{"webhook-failing", "Webhook 1 does not accept posts", BY_TITLE, "cluster",

@@ -29,12 +29,19 @@ unpack() { # FILE
 }
 
 project_has() { grep -q "$2" "$archive/projects/$1/compose.yml"; } # NAME PATTERN
+check_left_behind() { # NAME
+	local option=(--carry-data)
+	# Release 0.4 stored nothing about what a deploy left behind, so the volumes must be named.
+	[ "$1" != r4abf6aa ] || option=(--carry "$1_before=$1_after")
+	check "the volume that its last deploy has left behind is whole" output_is behind cat "$node_dir/volumes/$1_before/_data/row"
+	check "${option[0]} would copy it" output_matches "cop(y|ies).*$1_before" deploy_project "$1" "${option[@]}" --dry-run
+}
+
 check_project() { # NAME
 	local task
 	check "$1 has its image, secret, config and volume" app_has "$1" "baked sesame hello named" "/note /run/secrets/password /greeting /data/row"
 	check "the log of its first run is kept" within 30 output_matches "run 1 of $1" ann service logs "$1_app"
-	! project_has "$1" after:/left || check "--carry-data would copy what its last deploy has left behind" \
-		output_matches "cop(y|ies).*$1_before" deploy_project "$1" --carry-data --dry-run
+	! project_has "$1" after:/left || check_left_behind "$1"
 	task=$(running_task "$1")
 	check "its file deploys again" deploy_project "$1"
 	# The unnumbered release did not pin the digest of a built image.
