@@ -47,6 +47,11 @@ uint32_t format_version_of_cluster(const Pb__Cluster *cluster)
 			       : newest_supported_format;
 }
 
+bool format_is_below_floor(const Pb__Cluster *cluster)
+{
+	return format_version_of_cluster(cluster) < oldest_supported_format;
+}
+
 uint32_t format_version_of_node(const Pb__Node *n)
 {
 	uint32_t agent = n->description != NULL ? version_or_default(n->description->format_version)

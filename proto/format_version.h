@@ -42,6 +42,8 @@ struct format_version_text format_version_text(uint32_t version);
  * new cluster starts with the newest format.
  */
 uint32_t format_version_of_cluster(const Pb__Cluster *cluster);
+/** Whether the cluster's format is older than any that this release works in. `cluster` may be NULL. */
+bool format_is_below_floor(const Pb__Cluster *cluster);
 /**
  * Returns the newest format version that the node supports. If the node runs both an agent and a
  * manager, the result is the older of their two format versions. Returns 0 for a worker that has

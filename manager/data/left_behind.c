@@ -244,6 +244,14 @@ void left_behind_note_offer(struct store_tx *tx, const struct loss *l, uint64_t 
 		edit(tx, c)->hidden_from->generation = generation;
 }
 
+void left_behind_put(struct store_tx *tx, const Pb__VolumeCopy *c, Pb__DataPlace *owned_place)
+{
+	Pb__VolumeCopy *edited = edit(tx, c);
+
+	msg_cleanup(&edited->hidden_from);
+	edited->hidden_from = owned_place;
+}
+
 void left_behind_clear(struct store_tx *tx, const Pb__VolumeCopy *c)
 {
 	if (c->hidden_from != NULL)

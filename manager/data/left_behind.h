@@ -16,6 +16,8 @@
 void left_behind_follow_pass(struct store_tx *tx);
 /** Records that the heir of the loss, a service of `stack`, goes on without the data. */
 void left_behind_record(struct store_tx *tx, const char *stack, const struct loss *l);
+/** Replaces the record of where the data was. Only the migration of an old format needs this. */
+void left_behind_put(struct store_tx *tx, const Pb__VolumeCopy *c, Pb__DataPlace *owned_place);
 /** Lets --carry-data copy the loss, if it is on record, for as long as the generation is current. */
 void left_behind_note_offer(struct store_tx *tx, const struct loss *l, uint64_t generation);
 /** Ends that record. */

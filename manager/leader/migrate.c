@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/left_behind.h"
 #include "manager/data/places.h"
 #include "manager/data/release_spec.h"
 #include "manager/store/reasons.h"
@@ -181,15 +182,18 @@ static void record_offer(struct store_tx *tx, const Pb__StackGeneration *g, cons
 	if (now == NULL || places_find_name(&places, offer->from) != NULL ||
 	    is_hidden_by_other_change)
 		return;
-	Pb__VolumeCopy *c = store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, old->id);
+	Pb__DataPlace *was;
 
-	if (c->hidden_from == NULL) { /* format 0.4 had no such record */
-		c->hidden_from = place_record(now, g->spec->name, s, offer->slot);
-		c->hidden_from->is_notice = true;
-		msg_set_str(&c->hidden_from->own_path, offer->own_path);
+	if (old->hidden_from != NULL) {
+		was = msg_clone_of(Pb__DataPlace, old->hidden_from);
+	} else { /* format 0.4 had no such record */
+		was = place_record(now, g->spec->name, s, offer->slot);
+		was->is_notice = true;
+		msg_set_str(&was->own_path, offer->own_path);
 	}
-	c->hidden_from->left_ms = g->created_ms;
-	c->hidden_from->generation = g->generation;
+	was->left_ms = g->created_ms;
+	was->generation = g->generation;
+	left_behind_put(tx, old, was);
 }
 
 /* Only the offers of a stack's last deploy are still open. */

@@ -41,7 +41,7 @@ static uint32_t attainable_format_version(const struct store_tx *tx, const Pb__C
 
 bool upgrade_is_holding(const struct store *s)
 {
-	return format_version_of_cluster(store_cluster(s)) < oldest_supported_format;
+	return format_is_below_floor(store_cluster(s));
 }
 
 void upgrade_lift_to_floor(struct store_tx *tx)

@@ -1,5 +1,4 @@
 /* Names the nodes for which the leader holds all changes back (manager/leader/upgrade.h). */
-#include "manager/leader/upgrade.h"
 #include "manager/overview/survey.h"
 #include "proto/format_version.h"
 
@@ -8,8 +7,7 @@ void survey_unfinished_upgrade(struct survey *sv)
 	struct store_iter it = {0};
 	size_t n_nodes = 0;
 
-	if (store_cluster(sv->store) == NULL || !upgrade_is_holding(sv->store) ||
-	    !survey_has_cluster(sv))
+	if (!format_is_below_floor(store_cluster(sv->store)) || !survey_has_cluster(sv))
 		return;
 	Pb__Problem *p =
 		problem_new(&problem_rows[PROBLEM_UPGRADE_UNFINISHED], &(struct problem_words){0});
