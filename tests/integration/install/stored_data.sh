@@ -30,11 +30,13 @@ unpack() { # FILE
 
 project_has() { grep -q "$2" "$archive/projects/$1/compose.yml"; } # NAME PATTERN
 check_left_behind() { # NAME
-	local option=(--carry-data)
-	# Release 0.4 stored nothing about what a deploy left behind, so the volumes must be named.
-	[ "$1" != r4abf6aa ] || option=(--carry "$1_before=$1_after")
 	check "the volume that its last deploy has left behind is whole" output_is behind cat "$node_dir/volumes/$1_before/_data/row"
-	check "${option[0]} would copy it" output_matches "cop(y|ies).*$1_before" deploy_project "$1" "${option[@]}" --dry-run
+	if [ "$1" = r4abf6aa ]; then # release 0.4 stored nothing about what a deploy left behind
+		check "it can be carried by name" ann volume carry "$1_before" "$1_after"
+		check "the service then has it" app_has "$1" behind /left/row
+	else
+		check "--carry-data would copy it" output_matches "cop(y|ies).*$1_before" deploy_project "$1" --carry-data --dry-run
+	fi
 }
 
 check_project() { # NAME

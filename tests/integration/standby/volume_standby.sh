@@ -38,7 +38,7 @@ check "explain names it" output_matches "standby on n[1-3], [0-9]+ s old" ask ex
 home=$(db_node) standby=$(standby_node)
 check "the metrics give its time" output_matches '^swarm_volume_standby_timestamp_seconds\{volume="shop_data"\} 1' \
 	on_node "$(current_leader)" curl -s localhost:9323/metrics
-check "another node can't fetch the volume" output_matches "has not been told to send" \
+check "another node can't fetch the volume" output_matches "has%20not%20been%20told%20to%20send" \
 	on_node "$(another_node "$home" "$standby")" /usr/bin/python3 "$integration_dir/data/volume/steal.py" \
 	"$(state_of "$(another_node "$home" "$standby")")/identity" "192.168.77.${home#n}" "$(state_of "$home")"/volume-groups/*/duty
 check "while the node is up, a promotion is a move" output_matches "are on $standby; shop_db.1 was down" ask volume promote shop_data
