@@ -61,6 +61,34 @@ bool spec_awaits_completion_of(const Pb__ServiceSpec *spec, const char *name)
 	return false;
 }
 
+bool service_is_migration(const Pb__Service *s)
+{
+	return service_is_job(s) && s->spec->schedule == NULL && !s->one_off &&
+	       spec_follows_compose(s->spec) && spec_pre_start_owner(s->spec) == NULL;
+}
+
+bool service_is_owed(const Pb__Service *s)
+{
+	return s->job != NULL && s->job->is_owed;
+}
+
+const Pb__JointUpdate *service_joint_update(const Pb__Service *s)
+{
+	const Pb__JointUpdate *joint = s->joint_update;
+
+	return joint != NULL && joint->revision_id == s->revision_id ? joint : NULL;
+}
+
+bool service_begins_automatic_rollback(const Pb__Service *old, const Pb__Service *new)
+{
+	if (old == NULL || new == NULL || old->update == NULL || new->update == NULL)
+		return false;
+	bool has_used_way_back = old->prev_spec != NULL && new->prev_spec == NULL;
+
+	return has_used_way_back &&
+	       new->update->automatic &&new->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING;
+}
+
 bool service_may_complete(const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;

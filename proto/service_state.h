@@ -20,6 +20,14 @@ bool spec_updates_after(const Pb__ServiceSpec *spec, const Pb__Dependency *d);
 void spec_drop_links(Pb__ServiceSpec *s);
 /** Whether the service depends on the named one with `service_completed_successfully`. */
 bool spec_awaits_completion_of(const Pb__ServiceSpec *spec, const char *name);
+/** Whether the service is a job that runs once for each of its versions, and is no hook or one-off command. */
+bool service_is_migration(const Pb__Service *s);
+/** Whether it is a migration that the project's data lacks since a restore or an undo. */
+bool service_is_owed(const Pb__Service *s);
+/** Returns the service's part in the update of a program, unless it has been changed since. Else NULL. */
+const Pb__JointUpdate *service_joint_update(const Pb__Service *s);
+/** Whether the change is the leader's return from a failed update. Either version may be NULL. */
+bool service_begins_automatic_rollback(const Pb__Service *old, const Pb__Service *new);
 /** Whether a replica whose newest task has completed counts as done, rather than as missing. */
 bool service_may_complete(const Pb__Service *s);
 bool service_uses_network(const Pb__Service *s, uint64_t network_id);

@@ -130,6 +130,15 @@ static int await_data_in_place(const struct joint_follow *f, uint64_t group_id,
 	return rc;
 }
 
+static void warn_of_owed_migrations(const struct joint_follow *f, const Pb__DataChange *entry)
+{
+	for (size_t i = 0; i < entry->n_owed_migrations; i++)
+		reporter_warn(f->out,
+			      "the migration %s has not completed on this data. It was not "
+			      "started, and the next \"swarmctl up\" runs it",
+			      entry->owed_migrations[i]);
+}
+
 int joint_follow_run(struct joint_follow *f, struct sw_error *err)
 {
 	sw_automsg Pb__VolumeStatusReply *s = NULL;
@@ -137,6 +146,8 @@ int joint_follow_run(struct joint_follow *f, struct sw_error *err)
 
 	if (rc == 0 && s->change != NULL)
 		f->change = take_ptr(&s->change);
+	if (f->change != NULL && f->change->entry != NULL)
+		warn_of_owed_migrations(f, f->change->entry);
 	for (size_t i = 0; rc == 0 && i < s->group->operation->n_joint_ids; i++)
 		rc = await_data_in_place(f, s->group->operation->joint_ids[i], err);
 	return rc;

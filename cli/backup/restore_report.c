@@ -85,9 +85,10 @@ char *restore_report_passed_over(const struct restore_row *row)
 
 	if (s == NULL || row->action == ROW_CLAIMED)
 		return NULL;
-	return sw_asprintf("%s has a newer backup, %.8s of %s, which is passed over because it "
-			   "would not match the rest of the project",
-			   name, s->id, utc_text(s->time_ms).text);
+	return sw_asprintf("%s has a newer backup, %.8s of %s, which is passed over because %s",
+			   name, s->id, utc_text(s->time_ms).text,
+			   s->is_undone ? "an undo has set its data aside"
+					: "it would not match the rest of the project");
 }
 
 char *restore_report_other_image(const struct restore_row *row)

@@ -390,10 +390,8 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 	if (!waits)
 		return 0;
 	/* Only new content makes a new object, and replaces tasks. */
-	const struct file_version version = {.is_secret = is_secret,
-					     .name = s->name,
-					     .id = reply->id,
-					     .is_new = reply->id != object->id};
+	const struct file_version version = {
+		.is_secret = is_secret, .name = s->name, .id = reply->id, .earlier_id = object->id};
 
 	return wait_for_file_users(cli_waiting(cli), &version, err);
 }

@@ -29,6 +29,7 @@ const ProtobufCMessageDescriptor *descriptor_if_kind_is_allowed(Pb__Kind kind)
 	static const ProtobufCMessageDescriptor *const descriptors[] = {
 		[PB__KIND__KIND_NODE] = &pb__node__descriptor,
 		[PB__KIND__KIND_SERVICE] = &pb__service__descriptor,
+		[PB__KIND__KIND_STACK] = &pb__stack__descriptor,
 		[PB__KIND__KIND_EVENT] = &pb__event__descriptor,
 		[PB__KIND__KIND_STACK_GENERATION] = &pb__stack_generation__descriptor,
 	};

@@ -1,5 +1,6 @@
 #include "cli/deploy/request.h"
 
+#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
@@ -47,9 +48,17 @@ static void add_built_services(const struct compose_result *project, Pb__DeployI
 {
 	for (size_t i = 0; project->n_builds > 0 && i < project->spec->n_services; i++) {
 		const Pb__ServiceSpec *s = project->spec->services[i];
+		const struct compose_build *build =
+			resolve_find_build(project, s->task->container->image);
 
-		if (resolve_may_be_built(project, s->task->container->image))
-			msg_add_str(&intent->built, &intent->n_built, s->name);
+		if (build == NULL)
+			continue;
+		Pb__KeyValue *context = msg_new(&pb__key_value__descriptor);
+
+		msg_set_str(&context->key, s->name);
+		msg_set_str(&context->value, sw_id_format(sw_hash_str(build->context)).text);
+		msg_add(&intent->build_contexts, &intent->n_build_contexts, context);
+		msg_add_str(&intent->built, &intent->n_built, s->name);
 	}
 }
 

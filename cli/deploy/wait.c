@@ -259,7 +259,11 @@ static void waiter_on_change(struct watch *watch, Pb__Kind kind, const void *old
 	if (!watch->is_complete && (new != NULL || kind == PB__KIND__KIND_TASK))
 		return;
 	w->scope.now_ms = sw_wall_ms() + watch->clock_offset_ms;
-	bool is_pending = wait_scope_is_pending(&w->scope, id);
+	/* The rollbacks of its program's other services may come next, so a tick ends that wait. */
+	bool is_pending =
+		wait_scope_is_pending(&w->scope, id) ||
+		(kind == PB__KIND__KIND_SERVICE &&
+		 new != NULL &&service_joint_update(new) != NULL &&service_update_is_paused(new));
 
 	watch->is_over = w->scope.overtaken != NULL;
 	if (is_pending || id != w->scope.pending_id || watch->is_over || !watch->is_complete)

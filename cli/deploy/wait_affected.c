@@ -5,6 +5,7 @@
 #include "cli/deploy/wait.h"
 #include "proto/condition/held.h"
 #include "proto/local_data.h"
+#include "proto/msg.h"
 #include "proto/service_state.h"
 
 /* Waits for `services[0]` and the others of its stack. `services` is sorted by stack. */
@@ -146,8 +147,22 @@ static bool is_updated_for(const Pb__Service *s, const struct file_version *vers
 	if (s->removing || s->one_off || is_idle_job || service_is_held_by_cluster(s) ||
 	    content == CONTENT_NONE)
 		return false;
-	return version->is_new || content == CONTENT_EARLIER ||
+	return version->id != version->earlier_id || content == CONTENT_EARLIER ||
 	       content_in(s->prev_spec, version) == CONTENT_EARLIER;
+}
+
+/* Pb__Secret and Pb__Config have the same layout. */
+static void say_if_content_has_returned(const struct waiting *waiting,
+					const struct file_version *version)
+{
+	Pb__Kind kind = version->is_secret ? PB__KIND__KIND_SECRET : PB__KIND__KIND_CONFIG;
+	sw_automsg Pb__Secret *present = NULL;
+	struct sw_error ignored;
+
+	if (version->earlier_id != version->id &&
+	    client_get(waiting->client, kind, version->name, &present, &ignored) == 0 &&
+	    present->id == version->earlier_id)
+		fprintf(waiting->out->err, "%s has its earlier content again\n", version->name);
 }
 
 int wait_for_file_users(struct waiting *waiting, const struct file_version *version,
@@ -170,8 +185,10 @@ int wait_for_file_users(struct waiting *waiting, const struct file_version *vers
 		if (content_in(s->spec, version) == CONTENT_EARLIER)
 			rolled_back = s;
 	}
-	if (await_services(waiting, users, n, err) != 0)
+	if (await_services(waiting, users, n, err) != 0) {
+		say_if_content_has_returned(waiting, version);
 		return err->code;
+	}
 	/* The wait passes over a rollback that is older than the command. */
 	if (rolled_back == NULL || *waiting->out->exit_status == EXIT_INTERRUPTED)
 		return 0;

@@ -24,7 +24,7 @@ struct file_version {
 	bool is_secret;
 	const char *name;
 	uint64_t id;
-	bool is_new; /* this command has stored it, and not an earlier one */
+	uint64_t earlier_id; /* the same, unless this command has stored new content */
 };
 
 /**

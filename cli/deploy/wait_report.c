@@ -17,6 +17,7 @@
 #include <sys/param.h>
 
 enum {
+	KEPT_NAMES_MAX = 10,
 	LOG_TAIL_LINES = 10,
 	LOG_TIMEOUT_MS = 30000, /* for all tasks; the node of a failing task is often overloaded */
 	LOG_TIMEOUT_MIN_MS = 1000,
@@ -207,13 +208,12 @@ static void print_consequences(const struct reporter *out, const struct wait_sco
 	}
 }
 
-/* The managers roll back only the service that has failed, so the stack may run two releases. */
+/* Other programs, and services that have run on their data, don't return with the one that has failed. */
 static void print_partial_release(const struct reporter *out, const struct wait_scope *scope)
 {
 	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
-	const Pb__ServiceSpec *kept = NULL;
-	const char *stack = NULL;
-	uint64_t stack_id = 0;
+	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(1 << 16);
+	const Pb__Service *kept = NULL;
 	size_t n_kept = 0, n_rolled_back = 0;
 
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
@@ -221,23 +221,40 @@ static void print_partial_release(const struct reporter *out, const struct wait_
 		    s->update->started_ms < scope->terms.command_start_ms)
 			continue;
 		n_rolled_back += s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
-		if (s->update->state == PB__UPDATE_STATE__UPDATE_COMPLETED && !service_is_job(s)) {
-			kept = s->spec;
-			stack = msg_kv_get(kept->labels, kept->n_labels, STACK_LABEL);
-			stack_id = s->stack_id;
-			n_kept++;
-		}
+		if (s->update->state != PB__UPDATE_STATE__UPDATE_COMPLETED || service_is_job(s))
+			continue;
+		kept = s;
+		if (n_kept++ < KEPT_NAMES_MAX)
+			sw_buf_addf(&names, "%s%s", n_kept > 1 ? ", " : "", s->spec->name);
 	}
+	const char *stack =
+		kept != NULL ? msg_kv_get(kept->spec->labels, kept->spec->n_labels, STACK_LABEL)
+			     : NULL;
+
 	if (n_rolled_back == 0 || stack == NULL)
 		return;
-	if (n_kept == 1)
-		fprintf(out->err, "%s keeps the new version", kept->name);
-	else
-		fprintf(out->err, "%s and %zu more keep the new version", kept->name, n_kept - 1);
-	if (!way_back_is_missing(scope->watch->client, stack_id))
+	if (n_kept > KEPT_NAMES_MAX)
+		sw_buf_addf(&names, " and %zu more", n_kept - KEPT_NAMES_MAX);
+	fprintf(out->err, "%s keep%s the new version", sw_buf_str(&names), n_kept == 1 ? "s" : "");
+	if (!way_back_is_missing(scope->watch->client, kept->stack_id))
 		fprintf(out->err,
 			". To take back the whole release, run: swarmctl stack rollback %s", stack);
 	fputc('\n', out->err);
+}
+
+/* The others may only have returned with that one. */
+static const struct progress *find_cause_of_rollback(const struct progress *unfinished, size_t n)
+{
+	const struct progress *first = NULL;
+
+	for (const struct progress *p = unfinished; p < unfinished + n; p++) {
+		if (!has_failed_by(p, FINDING_ROLLED_BACK))
+			continue;
+		if (p->culprit != NULL || p->condition.service->update->failed_task_id != 0)
+			return p;
+		first = first ?: p;
+	}
+	return first;
 }
 
 static int fail(const struct reporter *out, const struct wait_scope *scope,
@@ -245,26 +262,24 @@ static int fail(const struct reporter *out, const struct wait_scope *scope,
 {
 	const Pb__Service *by_kind[N_FINDING_KINDS] = {0}, *s;
 	bool has_failure = false;
-	bool has_output = false; /* the service that was rolled back has run the new program */
+	const struct progress *rolled_back = find_cause_of_rollback(unfinished, n);
 
 	for (size_t i = n; i-- > 0;) {
 		const struct condition *c = &unfinished[i].condition;
 
 		if (c->failure.is_present)
 			by_kind[c->failure.kind] = c->service;
-		if (has_failed_by(&unfinished[i], FINDING_ROLLED_BACK))
-			has_output = unfinished[i].culprit != NULL;
 		has_failure |= c->failure.is_present;
 	}
 	if (by_kind[FINDING_UPDATE_PAUSED] != NULL || by_kind[FINDING_ROLLBACK_PAUSED] != NULL) {
 		*out->exit_status = EXIT_PAUSED;
 		return sw_fail(err, SW_EPRECOND, "update paused");
 	}
-	if (by_kind[FINDING_ROLLED_BACK] != NULL) {
+	if (rolled_back != NULL) {
 		*out->exit_status = EXIT_ROLLED_BACK;
 		return sw_fail(err, SW_EPRECOND, "the update was rolled back; run: swarmctl %s %s",
-			       has_output ? "service logs" : "explain",
-			       by_kind[FINDING_ROLLED_BACK]->spec->name);
+			       rolled_back->culprit != NULL ? "service logs" : "explain",
+			       rolled_back->condition.service->spec->name);
 	}
 	if ((s = by_kind[FINDING_NO_GRANT]) != NULL)
 		return sw_fail(err, SW_EPRECOND,

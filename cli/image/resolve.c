@@ -145,12 +145,18 @@ static bool needs_lookup(const char *image, const char *deployed_image, enum res
 	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_IF_CHANGED && deployed_image == NULL);
 }
 
-bool resolve_may_be_built(const struct compose_result *stack, const char *image)
+const struct compose_build *resolve_find_build(const struct compose_result *stack,
+					       const char *image)
 {
 	for (size_t i = 0; i < stack->n_builds; i++)
 		if (build_gives_name(&stack->builds[i], image))
-			return true;
-	return false;
+			return &stack->builds[i];
+	return NULL;
+}
+
+bool resolve_may_be_built(const struct compose_result *stack, const char *image)
+{
+	return resolve_find_build(stack, image) != NULL;
 }
 
 size_t resolve_count_short_id_digits(const char *name)

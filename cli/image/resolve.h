@@ -70,6 +70,9 @@ void resolve_warn_of_newer_images(const struct resolver *r, Pb__ServiceSpec *con
 size_t resolve_count_short_id_digits(const char *name);
 /** Whether one of the stack's builds gives this name, with or without a digest, to its image. */
 bool resolve_may_be_built(const struct compose_result *stack, const char *image);
+/** Returns the first such build, or NULL. */
+const struct compose_build *resolve_find_build(const struct compose_result *stack,
+					       const char *image);
 /** Whether a service uses a tag that one of the stack's builds gives, and is not pinned to that build. */
 bool resolve_depends_on_builds(const struct compose_result *stack);
 /** Returns the pinned name that is deployed for `image`, which points into `spec`, or NULL. */

@@ -12,6 +12,7 @@
 #include "manager/control/backup/deploy_backup.h"
 #include "manager/control/backup/releases.h"
 #include "manager/control/container/secret_variables.h"
+#include "manager/control/deploy/programs.h"
 #include "manager/control/deploy/redeploy.h"
 #include "manager/store/object_uses.h"
 #include "proto/compose_rules.h"
@@ -168,6 +169,7 @@ static int build_update_tx(struct control *c, struct store_tx *tx, Pb__Kind kind
 		    CTL_PUT_REPLACED) {
 			ctl_update_dependent_services(c, tx);
 			redeploy_order_file_updates(tx);
+			programs_join_file_updates(c, tx);
 			release_rename(tx, old->stack_id);
 		}
 		id_reply->id = id;

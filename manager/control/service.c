@@ -19,6 +19,7 @@
 #include "manager/control/network/adopted_ports.h"
 #include "manager/control/network/database_ports.h"
 #include "manager/control/route/route_warnings.h"
+#include "manager/data/release_spec.h"
 #include "manager/data/review.h"
 #include "manager/volumes/awaited.h"
 #include "proto/condition/task.h"
@@ -656,6 +657,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 	s->rolled_back_spec = take_ptr(&s->prev_spec);
 	s->prev_revision_id = 0;
 	report_as_rollback(s, store_tx_now(tx));
+	release_follow_services(tx);
 	route_warnings_add(c, tx, &s->id, 1, &reply->warnings, &reply->n_warnings);
 	return 0;
 }
@@ -703,6 +705,7 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 	database_ports_add_warnings(c->env.store, r->spec, &id_reply->warnings,
 				    &id_reply->n_warnings);
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
+	release_follow_services(tx);
 	warn_about_service(c, tx, id_reply);
 	certs_retry_service(tx, r->spec);
 	image_tags_follow_deploy(c, tx, r->spec);

@@ -19,6 +19,7 @@
 #include "manager/control/deploy/compose_checks.h"
 #include "manager/control/deploy/compose_labels.h"
 #include "manager/control/deploy/overtaking.h"
+#include "manager/control/deploy/programs.h"
 #include "manager/control/deploy/redeploy.h"
 #include "manager/control/deploy/stack_checks.h"
 #include "manager/control/deploy/stack_merge.h"
@@ -29,6 +30,7 @@
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/control/plan.h"
 #include "manager/control/route/route_warnings.h"
+#include "manager/data/migrations.h"
 #include "manager/data/project_review.h"
 #include "manager/http/maintenance.h"
 #include "manager/volumes/carry_plan.h"
@@ -170,6 +172,7 @@ static void put_stack(struct deployment *d)
 		stack = store_tx_edit(d->tx, PB__KIND__KIND_STACK, d->stack_id);
 	}
 	ctl_put_volume_policies(d->tx, d->spec, stack);
+	migrations_remember(d->store, stack);
 	d->reply->generation = ++stack->generation;
 	/* What a rollback leaves behind belongs to the version that it gives up. */
 	if (!d->is_rollback)
@@ -261,6 +264,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	if (check_stack(&d, err) != 0 || make_changes(&d, err) != 0)
 		return err->code;
 	redeploy_order_updates(&d);
+	programs_join_updates(&d);
 	if (take_awaited_release(&d, err) != 0 || reunite_services(&d, err) != 0)
 		return err->code;
 	complete_changes(&d);
@@ -406,7 +410,7 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 		sw_asprintf("Returning to generation %llu",
 			    (unsigned long long)target->generation));
 	if (r->undoes != 0)
-		release_take_files_before(c->env.store, r->undoes, spec);
+		release_return_to_entry(tx, stack->id, r->undoes, spec);
 	way_back_keep_protections(tx, spec, target->created_ms, result);
 	kept_note_rollback(c->env.store, target, result);
 	rc = apply_or_plan(c, tx,

@@ -3,9 +3,13 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/migrations.h"
+#include "manager/data/release_spec.h"
+#include "proto/backup/backup_snapshot.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #define DAY_MS (24 * 3600 * INT64_C(1000))
 
@@ -60,6 +64,60 @@ static void note_files(const struct store *s, const Pb__StackSpec *spec, Pb__Dat
 			    store_find_by_name(s, PB__KIND__KIND_CONFIG, spec->configs[i]->name));
 }
 
+static bool is_noted(const Pb__DataChange *e, uint64_t secret_id)
+{
+	for (size_t i = 0; i < e->n_outside_secrets; i++)
+		if (e->outside_secrets[i]->id == secret_id)
+			return true;
+	return false;
+}
+
+static void note_outside_secrets(const struct store *s, const Pb__Service *service,
+				 Pb__DataChange *e)
+{
+	const Pb__ContainerSpec *c = service->spec->task->container;
+
+	for (size_t i = 0; i < c->n_secrets && e->n_outside_secrets < HISTORY_PIECES_MAX; i++) {
+		const Pb__Secret *secret = (const Pb__Secret *)store_get(s, PB__KIND__KIND_SECRET,
+									 c->secrets[i]->object_id);
+
+		if (secret == NULL || secret->stack_id == service->stack_id ||
+		    is_noted(e, secret->id))
+			continue;
+		Pb__OutsideSecret *noted = msg_new(&pb__outside_secret__descriptor);
+
+		msg_set_str(&noted->name, c->secrets[i]->name);
+		noted->id = secret->id;
+		msg_add(&e->outside_secrets, &e->n_outside_secrets, noted);
+	}
+}
+
+static void note_departure(const Pb__ServiceSpec *running, Pb__DataChange *e)
+{
+	e->departed = sw_realloc(e->departed, (e->n_departed + 1) * sizeof *e->departed);
+	ProtobufCBinaryData *packed = &e->departed[e->n_departed++];
+
+	packed->len = msg_pack(&running->base, &packed->data);
+}
+
+static void note_services(const struct store *s, const Pb__StackGeneration *g, Pb__DataChange *e)
+{
+	struct store_tx *before = store_tx_new(s, 0);
+	struct store_iter it = {0};
+
+	for (size_t i = 0; i < g->spec->n_services; i++) {
+		const Pb__ServiceSpec *running =
+			release_find_departure(before, g->stack_id, g->spec->services[i]);
+
+		if (running != NULL)
+			note_departure(running, e);
+	}
+	store_tx_free(before);
+	for (const Pb__Service *service;
+	     (service = store_next_stack_service(s, g->stack_id, &it)) != NULL;)
+		note_outside_secrets(s, service, e);
+}
+
 /* The store still has what ran before the transaction. */
 static void note_what_ran(const struct store *s, Pb__DataChange *e)
 {
@@ -76,7 +134,9 @@ static void note_what_ran(const struct store *s, Pb__DataChange *e)
 		e->generation_id = g->id;
 		e->generation = g->generation;
 		note_files(s, g->spec, e);
+		note_services(s, g, e);
 	}
+	e->migrated = migrations_list(s, stack);
 	if (stack->digest.len > 0)
 		e->release = sw_hex(stack->digest.data, stack->digest.len,
 				    sw_alloc(2 * stack->digest.len + 1));
@@ -317,6 +377,43 @@ bool history_has_replaced(const struct store *s, const char *name, int64_t since
 		for (size_t i = 0; e->created_ms >= since_ms && i < e->n_pieces; i++)
 			if (e->lacks_pieces || sw_streq(e->pieces[i]->name, name))
 				return true;
+	return false;
+}
+
+/* The backups before a deploy are dated by a node's clock, which may be ahead of the leader's. */
+static int64_t last_instant_before(const Pb__DataChange *e)
+{
+	int64_t ms = e->created_ms;
+
+	for (size_t i = 0; i < e->n_backups; i++)
+		ms = MAX(ms, e->backups[i]->instant_ms);
+	return ms;
+}
+
+static bool has_replaced_any(const Pb__DataChange *e, const Pb__BackupSnapshot *snapshot)
+{
+	for (size_t i = 0; i < e->n_pieces; i++)
+		if (snapshot_has(snapshot, e->pieces[i]->name))
+			return true;
+	return false;
+}
+
+bool history_has_undone(const struct store *s, const Pb__BackupSnapshot *snapshot)
+{
+	const char *project = snapshot->project;
+
+	/* An undo also takes back all entries since its own, so earlier undos among those don't count. */
+	for (const Pb__DataChange *e = history_find(s, project, 0);
+	     e != NULL && snapshot->time_ms < e->created_ms;) {
+		const Pb__DataChange *undone =
+			e->undoes != 0 ? history_find(s, project, e->undoes) : NULL;
+
+		if (undone != NULL && snapshot->time_ms > last_instant_before(undone))
+			return has_replaced_any(e, snapshot) || undone->n_backups > 0;
+		uint64_t number = (undone ?: e)->number;
+
+		e = number > 1 ? history_find(s, project, number - 1) : NULL;
+	}
 	return false;
 }
 

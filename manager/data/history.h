@@ -60,3 +60,5 @@ bool history_has_replaced(const struct store *s, const char *name, int64_t since
 bool history_pins_generation(const struct store *s, const char *project, uint64_t generation_id);
 /** Returns a noun with its article, such as "a restore". */
 const char *history_describe_kind(Pb__DataChangeKind kind);
+/** Whether the backup is of a stretch of its project's past that an undo has taken back. */
+bool history_has_undone(const struct store *s, const Pb__BackupSnapshot *snapshot);

@@ -131,9 +131,68 @@ static void renew(const struct store_tx *tx, uint64_t stack_id, struct file_list
 	}
 }
 
-/* A database's password is in its data too, so a backup needs the secret of its own moment. */
-void release_renew_files(const struct store_tx *tx, uint64_t stack_id, Pb__StackSpec *spec)
+/* ---- what really runs ---- */
+
+static bool have_same_words(char *const *a, size_t n_a, char *const *b, size_t n_b)
 {
+	for (size_t i = 0; n_a == n_b && i < n_a; i++)
+		if (!sw_streq(a[i], b[i]))
+			return false;
+	return n_a == n_b;
+}
+
+/* Only a volume's source is stored as the files have it. A deploy may give a folder another. */
+static bool have_same_mounts(const Pb__ContainerSpec *a, const Pb__ContainerSpec *b)
+{
+	for (size_t i = 0; a->n_mounts == b->n_mounts && i < a->n_mounts; i++) {
+		const Pb__Mount *x = a->mounts[i], *y = b->mounts[i];
+
+		if (!sw_streq(x->target, y->target) || x->type != y->type ||
+		    (x->type == PB__MOUNT_TYPE__MOUNT_VOLUME && !sw_streq(x->source, y->source)))
+			return false;
+	}
+	return a->n_mounts == b->n_mounts;
+}
+
+/* These settings decide what is written, and where. Scaling or a restart makes no other release. */
+static bool is_same_program(const Pb__ServiceSpec *first, const Pb__ServiceSpec *second)
+{
+	const Pb__ContainerSpec *a = first->task->container, *b = second->task->container;
+
+	return sw_streq(a->image, b->image) && sw_streq(a->user, b->user) &&
+	       have_same_words(a->entrypoint, a->n_entrypoint, b->entrypoint, b->n_entrypoint) &&
+	       have_same_words(a->command, a->n_command, b->command, b->n_command) &&
+	       have_same_words(a->env, a->n_env, b->env, b->n_env) && have_same_mounts(a, b) &&
+	       a->n_secrets == b->n_secrets && a->n_configs == b->n_configs;
+}
+
+const Pb__ServiceSpec *release_find_departure(const struct store_tx *tx, uint64_t stack_id,
+					      const Pb__ServiceSpec *deployed)
+{
+	const Pb__Service *s = store_tx_find_by_name(tx, PB__KIND__KIND_SERVICE, deployed->name);
+
+	if (s == NULL || s->stack_id != stack_id || s->removing ||
+	    is_same_program(s->spec, deployed))
+		return NULL;
+	return s->spec;
+}
+
+static void replace_service(Pb__StackSpec *spec, size_t i, const Pb__ServiceSpec *other)
+{
+	msg_free(&spec->services[i]->base);
+	spec->services[i] = msg_clone_of(Pb__ServiceSpec, other);
+}
+
+/* A database's password is in its data too, so a backup needs the secret of its own moment. */
+void release_take_present(const struct store_tx *tx, uint64_t stack_id, Pb__StackSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_services; i++) {
+		const Pb__ServiceSpec *running =
+			release_find_departure(tx, stack_id, spec->services[i]);
+
+		if (running != NULL)
+			replace_service(spec, i, running);
+	}
 	renew(tx, stack_id, list_files(spec, PB__KIND__KIND_SECRET));
 	renew(tx, stack_id, list_files(spec, PB__KIND__KIND_CONFIG));
 }
@@ -159,12 +218,25 @@ static void take_files_of(const struct store *s, const Pb__DataChange *entry,
 	}
 }
 
-void release_take_files_before(const struct store *s, uint64_t number, Pb__StackSpec *spec)
+void release_return_to_entry(const struct store_tx *tx, uint64_t stack_id, uint64_t number,
+			     Pb__StackSpec *spec)
 {
+	const struct store *s = store_tx_get_store(tx);
 	const Pb__DataChange *entry = history_find(s, spec->name, number);
 
 	if (entry == NULL)
 		return;
+	for (size_t i = 0; i < entry->n_departed; i++) {
+		sw_automsg Pb__ServiceSpec *ran =
+			msg_unpack(&pb__service_spec__descriptor, entry->departed[i].data,
+				   entry->departed[i].len);
+
+		for (size_t k = 0; ran != NULL && k < spec->n_services; k++)
+			if (sw_streq(spec->services[k]->name, ran->name))
+				replace_service(spec, k, ran);
+	}
+	if (entry->n_departed > 0)
+		release_add_undeclared_files(tx, stack_id, spec);
 	take_files_of(s, entry, list_files(spec, PB__KIND__KIND_SECRET));
 	take_files_of(s, entry, list_files(spec, PB__KIND__KIND_CONFIG));
 }
@@ -184,8 +256,27 @@ static void put_name(struct store_tx *tx, uint64_t stack_id, const uint8_t name[
 	stack->digest = (ProtobufCBinaryData){PROJECT_KEY_SIZE, sw_memdup(name, PROJECT_KEY_SIZE)};
 }
 
+/* `deployed` is the spec of the stack's current generation. */
+static void put_departures(struct store_tx *tx, uint64_t stack_id, const Pb__StackSpec *deployed)
+{
+	const Pb__Stack *old = store_tx_get(tx, PB__KIND__KIND_STACK, stack_id);
+	sw_autostrv char **names = NULL;
+
+	for (size_t i = 0; i < deployed->n_services; i++)
+		if (release_find_departure(tx, stack_id, deployed->services[i]) != NULL)
+			names = sw_strv_add(names, deployed->services[i]->name);
+	if (have_same_words(names, sw_strv_len(names), old->departed, old->n_departed))
+		return;
+	Pb__Stack *stack = store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id);
+
+	while (stack->n_departed > 0)
+		free(stack->departed[--stack->n_departed]);
+	for (char **name = names; name != NULL && *name != NULL; name++)
+		msg_add_str(&stack->departed, &stack->n_departed, *name);
+}
+
 /* Read-only operators see the name. Without a key, they could test guesses of a secret against it. */
-void release_set_name(struct store_tx *tx, uint64_t stack_id, const Pb__StackSpec *spec)
+static void set_name(struct store_tx *tx, uint64_t stack_id, const Pb__StackSpec *spec)
 {
 	const struct store *s = store_tx_get_store(tx);
 	const Pb__Project *project = store_tx_find_by_name(tx, PB__KIND__KIND_PROJECT, spec->name);
@@ -216,6 +307,12 @@ void release_set_name(struct store_tx *tx, uint64_t stack_id, const Pb__StackSpe
 	release_free_spec(whole);
 }
 
+void release_set_name(struct store_tx *tx, uint64_t stack_id, const Pb__StackSpec *spec)
+{
+	put_departures(tx, stack_id, &(Pb__StackSpec)PB__STACK_SPEC__INIT);
+	set_name(tx, stack_id, spec);
+}
+
 void release_rename(struct store_tx *tx, uint64_t stack_id)
 {
 	const struct store *s = store_tx_get_store(tx);
@@ -226,9 +323,27 @@ void release_rename(struct store_tx *tx, uint64_t stack_id)
 		return;
 	Pb__StackSpec *spec = release_load_spec(s, current);
 
-	release_renew_files(tx, stack_id, spec);
-	release_set_name(tx, stack_id, spec);
+	put_departures(tx, stack_id, current->spec);
+	release_take_present(tx, stack_id, spec);
+	set_name(tx, stack_id, spec);
 	release_free_spec(spec);
+}
+
+void release_follow_services(struct store_tx *tx)
+{
+	sw_auto(ordered_map) struct ordered_map renamed = {0};
+	struct store_iter it = {0};
+
+	for (struct store_change c; store_tx_next_change(tx, PB__KIND__KIND_SERVICE, &it, &c);) {
+		const Pb__Service *old = (const Pb__Service *)c.old,
+				  *s = (const Pb__Service *)c.new;
+
+		if (old == NULL || s == NULL || s->revision_id == old->revision_id ||
+		    is_same_program(old->spec, s->spec))
+			continue;
+		if (ordered_map_set(&renamed, ordered_map_id_key(s->stack_id), tx) == NULL)
+			release_rename(tx, s->stack_id);
+	}
 }
 
 char *release_name_of(const Pb__Stack *stack)

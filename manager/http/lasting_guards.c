@@ -8,6 +8,7 @@
 #include "manager/http/site.h"
 #include "proto/msg.h"
 #include "proto/route/http_route.h"
+#include "proto/service_state.h"
 
 struct keeping {
 	const struct store_tx *tx;
@@ -311,14 +312,6 @@ char **lasting_guards_apply_to_service(const struct store_tx *tx, Pb__ServiceSpe
 	return lasting_guards_apply(tx, (struct going_back){&earlier, 1, &present, 1});
 }
 
-static bool begins_automatic_rollback(const Pb__Service *old, const Pb__Service *new)
-{
-	return old != NULL && new != NULL &&
-	       old->prev_spec != NULL &&new->prev_spec == NULL &&new->update !=
-		       NULL &&new->update->automatic &&new->update->state ==
-		       PB__UPDATE_STATE__ROLLBACK_RUNNING;
-}
-
 void lasting_guards_follow_pass(struct store_tx *tx)
 {
 	struct store_iter it = {0};
@@ -326,7 +319,7 @@ void lasting_guards_follow_pass(struct store_tx *tx)
 	for (struct store_change c; store_tx_next_change(tx, PB__KIND__KIND_SERVICE, &it, &c);) {
 		const Pb__Service *old = (const Pb__Service *)c.old;
 
-		if (!begins_automatic_rollback(old, (const Pb__Service *)c.new))
+		if (!service_begins_automatic_rollback(old, (const Pb__Service *)c.new))
 			continue;
 		Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, c.id);
 		sw_autostrv char **kept = lasting_guards_apply_to_service(tx, s->spec, old);
@@ -338,6 +331,23 @@ void lasting_guards_follow_pass(struct store_tx *tx)
 
 		msg_set_str(&s->update->message, message);
 	}
+}
+
+Pb__ServiceSpec *lasting_guards_extend_update(const struct store_tx *tx, const Pb__Service *s)
+{
+	bool is_unproven =
+		s->update != NULL && (s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING ||
+				      s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED);
+
+	if (!is_unproven || s->prev_spec == NULL)
+		return NULL;
+	sw_automsg Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, s->spec);
+	Pb__Service before = *s;
+
+	before.spec = s->prev_spec;
+	sw_autostrv char **kept = lasting_guards_apply_to_service(tx, spec, &before);
+
+	return kept != NULL ? take_ptr(&spec) : NULL;
 }
 
 /* ---- what the guards need ---- */

@@ -1,6 +1,7 @@
 #include "manager/http/sites.h"
 
 #include "base/mem.h"
+#include "manager/http/lasting_guards.h"
 #include "manager/http/maintenance.h"
 #include "manager/http/site.h"
 #include "proto/format_version.h"
@@ -403,6 +404,16 @@ static void mark_ended_restores(struct sites *sites, int64_t now_ms)
 			set_member(&sites->dirty, it.key.first, true);
 }
 
+/* `s` may be NULL. */
+static Pb__HttpSite *make_site(struct site_context *context, const Pb__Service *s)
+{
+	if (!site_is_requested(s))
+		return msg_new(&pb__http_site__descriptor);
+	sw_automsg Pb__ServiceSpec *guarded = lasting_guards_extend_update(context->tx, s);
+
+	return site_new(context, guarded ?: s->spec);
+}
+
 bool sites_run(struct sites *sites, struct store_tx *tx, struct sw_rand *rand, size_t max_changes)
 {
 	sw_auto(site_context) struct site_context context = {.tx = tx};
@@ -419,8 +430,7 @@ bool sites_run(struct sites *sites, struct store_tx *tx, struct sw_rand *rand, s
 		it = ordered_map_begin(&sites->dirty);
 		ordered_map_next(&it);
 		const Pb__Service *s = store_service(sites->store, it.key.first);
-		Pb__HttpSite *site = site_is_requested(s) ? site_new(&context, s->spec)
-							  : msg_new(&pb__http_site__descriptor);
+		Pb__HttpSite *site = make_site(&context, s);
 
 		site->id = it.key.first;
 		set_member(&sites->dirty, site->id, false);

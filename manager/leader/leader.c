@@ -9,6 +9,8 @@
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
 #include "manager/data/left_behind.h"
+#include "manager/data/release_spec.h"
+#include "manager/data/returned_files.h"
 #include "manager/http/lasting_guards.h"
 #include "manager/http/sites.h"
 #include "manager/leader/address_owners.h"
@@ -495,6 +497,8 @@ static bool make_decisions(struct leader *l, struct store_tx *tx)
 			      l->has_backlog ? (l->max_changes + 1) / 2 : l->max_changes);
 	lasting_guards_follow_pass(tx);
 	left_behind_follow_pass(tx);
+	returned_files_follow_pass(tx);
+	release_follow_services(tx);
 	more_work |= sites_run(l->sites, tx, &l->rand, l->max_changes);
 	propagation_run(l->propagation, tx, l->mono_ms, l->max_changes);
 	l->has_backlog = allocator_run(l->allocator, tx, l->max_changes);

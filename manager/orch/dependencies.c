@@ -21,6 +21,22 @@ static struct ordered_map_key dependents_key(const char *dependency_name, uint64
 	return ordered_map_pair_key(sw_hash_str(dependency_name), service_id);
 }
 
+/* During the update of its program, a service also depends on that program's migrations. */
+static size_t count_dependencies(const Pb__Service *s)
+{
+	const Pb__JointUpdate *joint = service_joint_update(s);
+
+	return s->spec->n_depends_on +
+	       (joint != NULL && service_is_updating(s) ? joint->n_migrations : 0);
+}
+
+static const Pb__Dependency *nth_dependency(const Pb__Service *s, size_t i)
+{
+	size_t n_own = s->spec->n_depends_on;
+
+	return i < n_own ? s->spec->depends_on[i] : s->joint_update->migrations[i - n_own];
+}
+
 static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 {
 	if (task_is_stopped(t) || task_has_start_request(t))
@@ -167,8 +183,8 @@ void dependencies_set_watch(struct service_view *v, bool watching)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 
-	for (size_t i = 0; i < s->n_depends_on; i++)
-		set_watch(v, s->depends_on[i]->service, watching);
+	for (size_t i = 0; i < count_dependencies(v->service); i++)
+		set_watch(v, nth_dependency(v->service, i)->service, watching);
 	/* A sidecar always follows the tasks of its anchors. */
 	for (size_t i = 0; s->task != NULL && i < s->task->n_anchors; i++)
 		set_watch(v, s->task->anchors[i]->service, !v->service->removing);
@@ -181,8 +197,8 @@ static bool is_update_held(const struct service_view *v)
 	const Pb__Service *s = v->service;
 	bool is_ordered = false;
 
-	for (size_t i = 0; i < s->spec->n_depends_on; i++)
-		is_ordered |= spec_updates_after(s->spec, s->spec->depends_on[i]);
+	for (size_t i = 0; i < count_dependencies(s); i++)
+		is_ordered |= spec_updates_after(s->spec, nth_dependency(s, i));
 	if (service_is_job(s))
 		return is_ordered && service_last_run(s) == NULL;
 	return is_ordered && s->update != NULL &&
@@ -250,22 +266,27 @@ bool dependencies_check_if_met(struct service_view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 
-	if (v->service->dependencies_met || s->n_depends_on == 0 ||
+	if (v->service->dependencies_met || count_dependencies(v->service) == 0 ||
 	    (v->n_tasks > 0 && !is_update_held(v) && !v->service->must_start)) {
 		dependencies_set_watch(v, false); /* comeback.c renews it while a task waits */
 		return true;
 	}
-	for (size_t i = 0; i < s->n_depends_on; i++) {
-		if (v->n_tasks > 0 && !spec_updates_after(s, s->depends_on[i]))
+	for (size_t i = 0; i < count_dependencies(v->service); i++) {
+		const Pb__Dependency *d = nth_dependency(v->service, i);
+		bool is_removed_migration =
+			i >= s->n_depends_on && find_service(v, d->service) == NULL;
+
+		if (is_removed_migration || (v->n_tasks > 0 && !spec_updates_after(s, d)))
 			continue;
-		sw_autofree char *reason = describe_unmet_condition(v, s->depends_on[i]);
+		sw_autofree char *reason = describe_unmet_condition(v, d);
 		sw_autofree char *failure =
 			v->n_tasks > 0 && !service_is_job(v->service) && is_update_held(v)
-				? find_reason_to_give_up(v, s->depends_on[i], reason)
+				? find_reason_to_give_up(v, d, reason)
 				: NULL;
 
 		if (failure != NULL) {
-			service_view_edit_service(v)->dependencies_met = true;
+			dependencies_set_watch(v, false);
+			program_return_others(v);
 			update_roll_back(v, failure);
 			return false; /* the view is out of date until the next pass */
 		}
@@ -273,7 +294,7 @@ bool dependencies_check_if_met(struct service_view *v)
 			continue;
 		dependencies_set_watch(v, true);
 		v->blocked.text = take_ptr(&reason);
-		v->blocked.dependency = sw_strdup(s->depends_on[i]->service);
+		v->blocked.dependency = sw_strdup(d->service);
 		return false;
 	}
 	dependencies_set_watch(v, false);

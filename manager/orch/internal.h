@@ -325,7 +325,13 @@ int64_t update_progress_timeout_ms(const Pb__Service *s);
 bool task_may_be_loading(const struct store *store, const Pb__Service *s, const Pb__Task *t);
 /** Restores the previous spec, which must exist. The view must not be reconciled further. */
 void update_roll_back(struct service_view *v, const char *reason);
+/** Whether the service can return to its previous spec, because another of its program has failed. */
+bool update_can_follow_failure(const struct service_view *v);
 void rolling_update_reconcile(struct service_view *v);
+
+/* program.c */
+/** Rolls back the services that were updated together with this one. Call it before its own rollback. */
+void program_return_others(struct service_view *v);
 
 /* balance.c */
 /**

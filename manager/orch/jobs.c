@@ -60,6 +60,7 @@ static void begin_run(struct service_view *v, int64_t tick_ms)
 	Pb__JobRun *r = sw_new(Pb__JobRun);
 
 	pb__job_run__init(r);
+	job->is_owed = false;
 	r->number = ++job->runs;
 	r->scheduled_ms = tick_ms;
 	r->started_ms = v->now_ms;

@@ -532,12 +532,20 @@ void update_roll_back(struct service_view *v, const char *reason)
 	Pb__Service *s = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id);
 	sw_autofree char *status_message = sw_asprintf("rolling back: %s", reason);
 
-	mark_generation_failed(v);
 	msg_free(&s->spec->base);
 	s->spec = take_ptr(&s->prev_spec);
 	s->spec_version = s->version + 1;
 	s->revision_id = s->prev_revision_id;
 	s->prev_revision_id = 0;
+	msg_free((ProtobufCMessage *)take_ptr(&s->joint_update));
+	if (service_is_job(s)) { /* its next run simply has that spec, and its schedule */
+		if (s->job != NULL)
+			s->job->next_ms = 0;
+		return;
+	}
+	mark_generation_failed(v);
+	s->update->failed_task_id = 0;
+	s->dependencies_met = true; /* the update may have been waiting */
 	s->update->state = PB__UPDATE_STATE__ROLLBACK_RUNNING;
 	s->update->automatic = true;
 	s->update->started_ms = v->now_ms;
@@ -575,26 +583,78 @@ static bool was_serving(const struct service_view *v, const Pb__Task *t)
 				      t->state_ms >= v->service->update->started_ms);
 }
 
+static bool has_old_version_served(const struct service_view *v)
+{
+	for (size_t i = 0; i < v->n_tasks; i++)
+		if (was_serving(v, v->tasks[i]))
+			return true;
+	return false;
+}
+
+/* A program that has only got another secret or config has nothing to convert. */
+static bool may_have_converted_data(const struct service_view *v)
+{
+	const Pb__JointUpdate *joint = service_joint_update(v->service);
+
+	for (size_t i = 0; (joint == NULL || !joint->is_of_file) && i < v->n_tasks; i++)
+		if (task_has_local_data(v->orch->store, v->service, v->tasks[i]))
+			return true;
+	return false;
+}
+
 /*
  * The new version may have converted local data, which the old one would then misread. And going
  * back is no use if the old version was not running: it would repeat a finished command.
  */
-static bool rolls_back_by_default(const struct service_view *v)
+static bool rolls_back_on_failure(const struct service_view *v)
 {
-	bool has_served = false;
+	const Pb__Service *s = v->service;
 
-	if (!update_omits_failure_action(v->service->spec->update))
-		return false;
-	if (replacement_has_hooks(v->service))
+	if (effective_update_config(s)->failure_action == PB__FAILURE_ACTION__FAILURE_ROLLBACK)
 		return true;
-	if (!spec_follows_compose(v->service->spec))
+	if (!update_omits_failure_action(s->spec->update))
 		return false;
-	for (size_t i = 0; i < v->n_tasks; i++) {
-		if (task_has_local_data(v->orch->store, v->service, v->tasks[i]))
-			return false;
-		has_served |= was_serving(v, v->tasks[i]);
-	}
-	return has_served;
+	return replacement_has_hooks(s) ||
+	       (spec_follows_compose(s->spec) && !may_have_converted_data(v) &&
+		has_old_version_served(v));
+}
+
+/* A node that has been given a task may have started it, even if that has not been reported. */
+static bool may_have_run_new_version(const struct service_view *v)
+{
+	for (size_t i = 0; i < v->n_tasks; i++)
+		if (service_view_task_in_current_family(v, v->tasks[i]))
+			return true;
+	return false;
+}
+
+static bool has_way_back(const Pb__Service *s)
+{
+	return s->prev_spec != NULL && s->prev_revision_id != 0;
+}
+
+bool update_can_follow_failure(const struct service_view *v)
+{
+	const Pb__Service *s = v->service;
+
+	if (!has_way_back(s) || s->prev_revision_id == s->revision_id)
+		return false;
+	if (service_is_job(s))
+		return s->spec->schedule != NULL;
+	if (s->update == NULL || (s->update->state != PB__UPDATE_STATE__UPDATE_RUNNING &&
+				  s->update->state != PB__UPDATE_STATE__UPDATE_COMPLETED))
+		return false;
+	return rolls_back_on_failure(v) || !may_have_run_new_version(v);
+}
+
+/* A service that did not work before either says nothing about the release, which may be an urgent fix. */
+static bool discredits_release(const struct service_view *v)
+{
+	const Pb__UpdateConfig *c = v->service->spec->update;
+	bool is_to_pause = !update_omits_failure_action(c) &&
+			   c->failure_action != PB__FAILURE_ACTION__FAILURE_ROLLBACK;
+
+	return !is_to_pause && has_old_version_served(v);
 }
 
 /* The rollback stops such a task, which erases its message, such as the answer of a registry. */
@@ -626,10 +686,9 @@ static void fail_update(struct service_view *v, const struct slot_tally *tally)
 	bool is_rollback = is_rolling_back(v->service);
 	sw_autofree char *reason = format_failure(v, tally);
 
-	if ((effective_update_config(v->service)->failure_action ==
-		     PB__FAILURE_ACTION__FAILURE_ROLLBACK ||
-	     rolls_back_by_default(v)) &&
-	    !is_rollback && v->service->prev_spec != NULL && v->service->prev_revision_id != 0) {
+	if (!is_rollback && discredits_release(v))
+		program_return_others(v);
+	if (!is_rollback && has_way_back(v->service) && rolls_back_on_failure(v)) {
 		update_roll_back(v, reason);
 		if (tally->failed_task != NULL)
 			edit_update_status(v)->failed_task_id = tally->failed_task->id;

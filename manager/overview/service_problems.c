@@ -408,6 +408,17 @@ static bool is_orphan(const struct store *store, const Pb__Service *s)
 	return false;
 }
 
+static void check_owed_migration(struct survey *sv, const Pb__Service *s)
+{
+	if (s->removing || !service_is_owed(s))
+		return;
+	Pb__Problem *p = new_problem(PROBLEM_MIGRATION_OWED, s);
+
+	problem_add_detail(p, "A restore or an undo has brought data from before it. The next "
+			      "\"swarmctl up\" runs it.");
+	survey_add(sv, p);
+}
+
 static void check_orphan(struct survey *sv, const Pb__Service *s, const Pb__HttpSite *site)
 {
 	if (site->n_rules == 0 || s->stopped || !is_orphan(sv->store, s))
@@ -435,6 +446,7 @@ static void check_service(struct survey *sv, const struct condition *c)
 	}
 	if (!s->removing && s->maintenance != NULL)
 		add_maintenance(sv, s);
+	check_owed_migration(sv, s);
 	if (f == NULL)
 		return;
 	if (f->task != NULL)

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/migrations.h"
 #include "manager/store/held_stacks.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/reconcile.h"
@@ -162,8 +163,25 @@ static void resume_updates(const struct group_view *v)
 					      v->now_ms);
 }
 
+/* The services are still held, so no job has begun a run with the release that came for the data. */
+static void settle_migrations(const struct group_view *v, const struct history_change *change)
+{
+	const Pb__Stack *stack = project_find_deployed(v->tx, change->project);
+	sw_autostrv char **owed =
+		stack != NULL ? migrations_follow_data(v->tx, stack, v->g->operation->migrated)
+			      : NULL;
+
+	if (owed == NULL)
+		return;
+	Pb__DataChange *entry = history_need_entry(v->tx, change);
+
+	for (char **name = owed; *name != NULL; name++)
+		msg_add_str(&entry->owed_migrations, &entry->n_owed_migrations, *name);
+}
+
 static void switch_all(const struct group_view *v, const struct row_set *parts)
 {
+	const struct history_change change = operation_describe_change(v->g);
 	bool is_restore = false;
 
 	for (size_t i = 0; i < parts->n; i++) {
@@ -176,8 +194,10 @@ static void switch_all(const struct group_view *v, const struct row_set *parts)
 	}
 	if (is_restore)
 		held_stacks_note_restore(v->tx, v->g->operation->project);
-	if (is_restore || v->g->operation->undoes != 0)
-		resume_updates(v);
+	if (!is_restore && v->g->operation->undoes == 0)
+		return;
+	resume_updates(v);
+	settle_migrations(v, &change);
 }
 
 static void stop_and_switch(struct group_view *v, const struct row_set *parts)
@@ -271,6 +291,14 @@ void joint_restore_await_release(Pb__GroupOperation *op, uint64_t generation, co
 	op->release->generation = generation;
 	msg_set_str(&op->release->release, release);
 	msg_set_str(&op->release->target, target);
+}
+
+void joint_restore_bring_migrations(Pb__GroupOperation *op, const Pb__MigrationList *done)
+{
+	if (done == NULL)
+		return;
+	msg_cleanup(&op->migrated);
+	op->migrated = msg_clone_of(Pb__MigrationList, done);
 }
 
 const Pb__VolumeGroup *joint_restore_next_group(const struct store *s, const char *project,

@@ -22,3 +22,5 @@ int joint_restore_take_release(struct store_tx *tx, const char *project, uint64_
 			       struct sw_error *err) SW_MUST_CHECK;
 /** Whether the group is in an operation that has taken its release. */
 bool joint_restore_must_switch(const Pb__VolumeGroup *g);
+/** Says which migrations have completed on the data that the operation brings. `done` is NULL if unknown. */
+void joint_restore_bring_migrations(Pb__GroupOperation *op, const Pb__MigrationList *done);

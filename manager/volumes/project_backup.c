@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/migrations.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
@@ -56,6 +57,7 @@ static Pb__ProjectRun *describe_run(const struct store_tx *tx, const char *name,
 		return joint;
 	joint->point->release = project_release_of(stack);
 	joint->point->generation = stack->generation;
+	joint->point->migrated = migrations_list(store_tx_get_store(tx), stack);
 	msg_set_str(&joint->point->commit, find_commit(store_tx_get_store(tx), stack));
 	return joint;
 }

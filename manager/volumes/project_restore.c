@@ -378,6 +378,10 @@ static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_er
 	msg_set_str(&g->operation->backup_target, snapshot->target);
 	msg_set_str(&g->operation->snapshot, snapshot->id);
 	msg_set_str(&g->operation->project, x->plan.stack);
+	const Pb__ProjectPoint *point = x->request->sources[0]->snapshot->point;
+
+	if (point != NULL)
+		joint_restore_bring_migrations(g->operation, point->migrated);
 	if (x->request->brings_release && x->reply->is_deployed)
 		await_release_of(g->operation, x->request->sources[0]->snapshot);
 	for (size_t i = 0; i < g->n_members; i++)

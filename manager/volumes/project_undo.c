@@ -272,6 +272,7 @@ static int begin(struct undo *u, struct sw_error *err)
 		return rc;
 	for (size_t i = 0; i < u->groups.n; i++) {
 		u->groups.items[i]->operation->undoes = u->entry->number;
+		joint_restore_bring_migrations(u->groups.items[i]->operation, u->entry->migrated);
 		undo_release_await(u->store, u->entry, u->reply, u->groups.items[i]->operation);
 	}
 	row_set_save(&u->groups, u->tx);

@@ -33,7 +33,7 @@ static const Pb__ReplacedData *find_other_image(const struct store_tx *tx, const
 	return NULL;
 }
 
-/* The name of a release covers its secrets, but not a later `service update`. */
+/* A name that release 0.6 has given does not cover a `service update`, so the images are compared too. */
 static bool is_still_deployed(const struct store_tx *tx, const Pb__Stack *stack,
 			      const Pb__DataChange *entry)
 {
@@ -119,6 +119,24 @@ static void doubt_failed_release(const struct store_tx *tx, const Pb__DataChange
 			    entry->generation, way));
 }
 
+/* Others may use such a secret too, so an undo can't return it. But a database has its old password again. */
+static void doubt_outside_secrets(const struct store *s, const Pb__DataChange *entry,
+				  Pb__StackUndoReply *reply)
+{
+	for (size_t i = 0; i < entry->n_outside_secrets; i++) {
+		const Pb__OutsideSecret *then = entry->outside_secrets[i];
+		const struct store_object *now =
+			store_find_by_name(s, PB__KIND__KIND_SECRET, then->name);
+
+		if (now != NULL && now->id != then->id)
+			msg_add(&reply->doubts, &reply->n_doubts,
+				sw_asprintf("the external secret %s has got other content since, "
+					    "and keeps "
+					    "that, so it may not match the earlier data",
+					    then->name));
+	}
+}
+
 static int fail_for_image(const Pb__Stack *stack, const char *data, const char *image_line,
 			  struct sw_error *err)
 {
@@ -164,6 +182,7 @@ int undo_release_choose(const struct store_tx *tx, const Pb__DataChange *entry,
 	}
 	if (entry->generation_id == 0 && *entry->release == 0)
 		return keep_release(tx, stack, entry, reply, err);
+	doubt_outside_secrets(s, entry, reply);
 	if (is_still_deployed(tx, stack, entry))
 		return 0;
 	if (has_generation(s, stack, entry))

@@ -83,13 +83,25 @@ static void watch_run(struct group_view *v)
 		group_view_has_reached(v, (v->now_ms / RUN_RECHECK_MS + 1) * RUN_RECHECK_MS);
 }
 
+/* Returns when the group got data that its last backup does not show, as by an undo, or 0. */
+static int64_t find_time_of_switch(const Pb__VolumeGroup *g)
+{
+	const Pb__GroupOperation *op = group_operation(g);
+	bool has_switched = g->state == PB__GROUP_STATE__GROUP_STEADY && *op->error == 0;
+	bool brings_last_backup = op->snapshot_ms != 0 && op->snapshot_ms >= g->backup->instant_ms;
+
+	return has_switched && !op->is_move && !op->is_takeover && !brings_last_backup
+		       ? op->stopped_ms
+		       : 0;
+}
+
 /* Brings the next run forward if some data has no backup, and no run has tried since it came. */
 static void plan_first_backup(const struct group_view *v)
 {
 	const Pb__VolumeGroup *g = v->g;
 	Pb__GroupBackup *b = g->backup;
 	bool has_new_target = !sw_streq(b->target, g->policy->backup->target);
-	int64_t since_ms = has_new_target ? g->policy_ms : 0;
+	int64_t since_ms = MAX(has_new_target ? g->policy_ms : 0, find_time_of_switch(g));
 
 	for (size_t i = 0; i < g->n_members; i++) {
 		const Pb__GroupMember *m = g->members[i];

@@ -1,5 +1,6 @@
 #include "proto/backup/backup_tags.h"
 
+#include "base/buf.h"
 #include "base/mem.h"
 #include "base/percent.h"
 #include "base/str.h"
@@ -14,6 +15,14 @@
 enum { ITEM_KEY, ITEM_SERIES, ITEM_SERVICE, ITEM_SLOT, ITEM_PATH, ITEM_NODE, ITEM_TARGET, N_ITEM };
 enum { ITEM_IMAGE = N_ITEM, ITEM_CONTINUED, ITEM_FAILURE }; /* since release 0.6 */
 enum { POINT_RELEASE, POINT_GENERATION, POINT_COMMIT, N_POINT };
+
+void migration_list_add(Pb__MigrationList *list, uint64_t key)
+{
+	if (list->n_keys == MIGRATION_KEYS_MAX)
+		memmove(list->keys, list->keys + 1, --list->n_keys * sizeof key);
+	list->keys = sw_realloc(list->keys, (list->n_keys + 1) * sizeof key);
+	list->keys[list->n_keys++] = key;
+}
 
 /* ---- writing ---- */
 
@@ -39,6 +48,16 @@ static char *format_item(const char *word, const Pb__BackupItem *item)
 			   service, item->slot, path, node, target, image, rest);
 }
 
+static char *format_migrations(const Pb__MigrationList *list)
+{
+	struct sw_buf text = SW_BUF_INIT(1 << 16);
+
+	sw_buf_add_str(&text, "migrated=");
+	for (size_t i = 0; i < list->n_keys; i++)
+		sw_buf_addf(&text, "%s%" PRIu64, i > 0 ? ":" : "", list->keys[i]);
+	return sw_buf_take(&text);
+}
+
 static void add_point(char ***tags, const Pb__ProjectPoint *point)
 {
 	sw_autofree char *release = sw_url_encode(point->release),
@@ -47,6 +66,8 @@ static void add_point(char ***tags, const Pb__ProjectPoint *point)
 	add_tag(tags, sw_asprintf("whole=%s:%" PRIu64 ":%s", release, point->generation, commit));
 	if (point->is_apart)
 		*tags = sw_strv_add(*tags, "apart");
+	if (point->migrated != NULL)
+		add_tag(tags, format_migrations(point->migrated));
 	for (size_t i = 0; i < point->n_absent; i++)
 		add_tag(tags, format_item("absent", point->absent[i]));
 	/* Release 0.5 ignores these. As `absent`, they would make it pass over every new backup. */
@@ -160,6 +181,18 @@ static void read_point(const char *text, Pb__ProjectPoint *point)
 	set_decoded(&point->commit, fields[POINT_COMMIT]);
 }
 
+static void read_migrations(const char *text, Pb__ProjectPoint *point)
+{
+	sw_autostrv char **fields = sw_strv_split(text, ':');
+	uint64_t key;
+
+	msg_cleanup(&point->migrated);
+	point->migrated = msg_new(&pb__migration_list__descriptor);
+	for (char **field = fields; field != NULL && *field != NULL; field++)
+		if (sw_parse_u64(*field, UINT64_MAX, &key))
+			migration_list_add(point->migrated, key);
+}
+
 void backup_tags_read(const char *tag, Pb__BackupSnapshot *s, int64_t *rank)
 {
 	const char *value;
@@ -182,6 +215,8 @@ void backup_tags_read(const char *tag, Pb__BackupSnapshot *s, int64_t *rank)
 		add_item(value, &s->items, &s->n_items);
 	else if ((value = sw_skip_prefix(tag, "whole=")) != NULL)
 		read_point(value, need_point(s));
+	else if ((value = sw_skip_prefix(tag, "migrated=")) != NULL)
+		read_migrations(value, need_point(s));
 	else if ((value = sw_skip_prefix(tag, "absent=")) != NULL)
 		add_item(value, &need_point(s)->absent, &need_point(s)->n_absent);
 	else if ((value = sw_skip_prefix(tag, "sent=")) != NULL)

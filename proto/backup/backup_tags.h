@@ -10,3 +10,8 @@
 char **backup_tags_write(const Pb__BackupSnapshot *s, int64_t rank);
 /** Adds what one tag says to the snapshot, or to *rank. A tag that is not understood is ignored. */
 void backup_tags_read(const char *tag, Pb__BackupSnapshot *s, int64_t *rank);
+
+enum { MIGRATION_KEYS_MAX = 64 }; /* they are all in one tag */
+
+/** Drops the oldest key if the list is full. */
+void migration_list_add(Pb__MigrationList *list, uint64_t key);

@@ -16,6 +16,7 @@ struct chooser {
 	struct restore_table *table;
 	int64_t until_ms; /* for the data that does not come from the main snapshot */
 	const Pb__BackupSnapshot *before_down; /* or NULL */
+	bool avoids_undone; /* the user has named neither a snapshot nor a time */
 };
 
 static size_t index_of(const Pb__StackBackupsReply *list, const Pb__BackupSnapshot *s)
@@ -49,6 +50,11 @@ static bool is_one_history(const Pb__StackBackupsReply *list)
 	return true;
 }
 
+static bool is_avoided(const struct chooser *c, const Pb__BackupSnapshot *s)
+{
+	return c->avoids_undone && s->is_undone;
+}
+
 static bool is_any_backup(const struct chooser *c, const Pb__BackupSnapshot *s)
 {
 	(void)c, (void)s;
@@ -78,9 +84,21 @@ static int pick_main_among(struct chooser *c,
 	view.origin = c->list->origin;
 	view.snapshots = fitting;
 	for (size_t i = 0; i < c->list->n_snapshots; i++)
-		if (fits(c, c->list->snapshots[i]))
+		if (fits(c, c->list->snapshots[i]) && !is_avoided(c, c->list->snapshots[i]))
 			fitting[view.n_snapshots++] = c->list->snapshots[i];
 	return backup_pick(&view, &c->wish, &c->table->main, err);
+}
+
+static int refuse_undone(const struct chooser *c, struct sw_error *err)
+{
+	const Pb__BackupSnapshot *last = c->list->snapshots[c->list->n_snapshots - 1];
+
+	if (!last->is_undone)
+		return err->code;
+	return sw_fail(err, SW_ENOTFOUND,
+		       "each backup of %s has data that an undo has set aside. To restore the last "
+		       "one all the same, add \"--snapshot %.8s\"",
+		       c->wish.volume, last->id);
 }
 
 /* The volumes that share the project's schedule must match each other, so none may have failed. */
@@ -94,6 +112,8 @@ static int pick_main(struct chooser *c, struct sw_error *err)
 		rc = pick_main_among(c, is_project_backup, err);
 	if (rc == SW_ENOTFOUND)
 		rc = pick_main_among(c, is_any_backup, err);
+	if (rc == SW_ENOTFOUND && c->avoids_undone && c->list->n_snapshots > 0)
+		return refuse_undone(c, err);
 	return rc;
 }
 
@@ -167,7 +187,8 @@ static const Pb__BackupSnapshot *find_newest(const struct chooser *c, const stru
 	for (size_t i = c->list->n_snapshots; i-- > 0;) {
 		const Pb__BackupSnapshot *s = c->list->snapshots[i];
 
-		if (!is_of_same_history(c, s) || find_member(c->table, row, s, match) == NULL)
+		if (!is_of_same_history(c, s) || is_avoided(c, s) ||
+		    find_member(c->table, row, s, match) == NULL)
 			continue;
 		if (until_ms == INT64_MAX)
 			return s;
@@ -259,7 +280,7 @@ static void add_data_of_later_backups(const struct chooser *c)
 
 		if (has_record && s == main)
 			return;
-		if (!is_of_same_history(c, s) || s->time_ms > c->until_ms)
+		if (!is_of_same_history(c, s) || is_avoided(c, s) || s->time_ms > c->until_ms)
 			continue;
 		if (!has_record || sw_streq(s->project, c->wish.volume))
 			add_members(c->table, s);
@@ -279,7 +300,8 @@ static const Pb__BackupSnapshot *find_backup_before_down(const struct chooser *c
 	for (size_t i = index_of(c->list, main); i-- > 0;) {
 		const Pb__BackupSnapshot *s = c->list->snapshots[i];
 
-		if (is_project_backup(c, s) && is_of_same_history(c, s) && *s->point->release != 0)
+		if (is_project_backup(c, s) && is_of_same_history(c, s) && !is_avoided(c, s) &&
+		    *s->point->release != 0)
 			return s;
 	}
 	return NULL;
@@ -489,6 +511,7 @@ int restore_table_make(const Pb__StackBackupsReply *list, const struct backup_wi
 	int rc;
 
 	*ret = (struct restore_table){list};
+	c.avoids_undone = wish->snapshot == NULL && wish->until_ms == INT64_MAX;
 	c.wish.target = wish->target ?: "the target";
 	c.wish.takes_any_origin = wish->is_project && wish->origin == NULL && is_one_history(list);
 	/* The leader looks for places only in the services that go on. */
@@ -505,6 +528,7 @@ int restore_table_make(const Pb__StackBackupsReply *list, const struct backup_wi
 		choose_for_row(&c, &ret->rows[i]);
 	if (wish->is_project)
 		add_companions(&c);
+	c.avoids_undone = false; /* the table names the newest backups, whatever they hold */
 	for (size_t i = 0; i < ret->n_rows; i++)
 		compare_with_other_backups(&c, &ret->rows[i]);
 	if (ret->n_rows > 1)

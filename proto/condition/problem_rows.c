@@ -186,6 +186,14 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .remedy = "Remove the service, which keeps its data, or define it in the files "
 			   "again.",
 		 .is_remark = true, .raises_no_alert = true},
+	[PROBLEM_MIGRATION_OWED] =
+		{"migration-pending", ABOUT_SERVICE, SEVERITY(NOTICE), KEY_BY_TITLE,
+		 .title = "{SERVICE} has not run on the project's data", .next_step = "",
+		 .cause = "A restore or an undo has brought data that lacks this migration, and "
+			  "starts none by itself. This raises no alert.",
+		 .remedy = "Deploy the project, which runs it, or roll back to the release that "
+			   "wrote the data.",
+		 .is_remark = true, .raises_no_alert = true},
 	[PROBLEM_DATA_LEFT_ON_NODE] = {"data-left-on-node", ABOUT_SERVICE, SEVERITY(NOTICE),
 				       KEY_BY_TITLE, .title = "{SERVICE} left data behind",
 				       .next_step = "swarmctl volume forget {VOLUME}",

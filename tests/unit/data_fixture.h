@@ -97,6 +97,7 @@ static inline bool play_nodes(void)
 					     &(Pb__TaskStatus){.state = t->desired, .data = &data});
 			t->running_ms = w->now_ms;
 		}
+		t->state_ms = w->now_ms;
 		t->state = t->desired > PB__TASK_STATE__TASK_RUNNING ? PB__TASK_STATE__TASK_SHUTDOWN
 								     : t->desired;
 	}

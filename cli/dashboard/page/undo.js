@@ -20,7 +20,7 @@ export const undoEntry = (stack, number) => proposeChange({
 		return {
 			body: [status, planElement(text)],
 			async apply(dialogSignal) {
-				setChildren(status, 'The undo is under way. It goes on if you close this, while swarmctl runs.');
+				setChildren(status, 'The undo is under way. It goes on if you close this.');
 				await call('Undo', { stack, number, key }, dialogSignal);
 				emit('data-history');
 			},

@@ -49,8 +49,11 @@ const entryRow = item => html('tr',
 	html('th', { scope: 'row' }, html('b', `d${item.entry.number}`)),
 	whenCell(item.entry), html('td', describeEntry(item)), html('td', undoButton(item)));
 
-/** `item` is the entry that has made the generation, if there is one. */
-async function generationRow(generation, previous, isCurrent, item, signal) {
+/**
+ * `item` is the entry that has made the generation, if there is one. Only the current generation has `departed`,
+ * the services that run something else by now.
+ */
+async function generationRow(generation, previous, departed, item, signal) {
 	const lines = (await describeGenerationChanges(generation, previous, signal)).filter(Boolean);
 
 	return html('tr',
@@ -59,21 +62,23 @@ async function generationRow(generation, previous, isCurrent, item, signal) {
 		html('td', lines.slice(0, CHANGES_MAX),
 			lines.length > CHANGES_MAX && `and ${lines.length - CHANGES_MAX} more`,
 			item && describeEntry(item),
-			generation.failed && html('div.bad', 'This release has failed.')),
-		html('td', isCurrent ? 'current'
+			generation.failed && html('div.bad', 'This release has failed.'),
+			departed?.length > 0 && html('div.bad',
+				`It no longer runs in ${departed.map(name => stripPrefix(generation.spec.name, name)).join(', ')}.`)),
+		html('td', departed ? (departed.length > 0 ? 'changed since' : 'current')
 			: rollBackButton(() => rollBackStack(generation.spec.name, generation.generation)),
 		item && [' ', undoButton(item)]));
 }
 
 /** Returns the rows of the generations and of the other entries, newest first. Both lists must be in that order. */
-function historyRows(generations, items, signal) {
+function historyRows(generations, departed, items, signal) {
 	const madeBy = generation => items.find(item => item.entry.new_generation_id === generation.id);
 	const joined = generations.map(madeBy);
 
 	return Promise.all([
 		...items.filter(item => !joined.includes(item)).map(item => [item.entry.created_ms, entryRow(item)]),
 		...generations.map((generation, i) => [generation.created_ms,
-			generationRow(generation, generations[i + 1], i === 0, joined[i], signal)]),
+			generationRow(generation, generations[i + 1], i === 0 ? departed : null, joined[i], signal)]),
 	].sort(([a], [b]) => b - a).map(([, row]) => row));
 }
 
@@ -97,10 +102,12 @@ async function versionHistory(id, items, signal) {
 			html('div.actions', rollBackButton(() => rollBackService(id, spec.name))),
 		];
 	generations.sort((a, b) => b.generation - a.generation);
+	const { departed = [] } = await getObject('KIND_STACK', stack_id, signal);
+
 	return html('table.generations',
 		html('tr.muted', [items.length > 0 ? 'Generation, data' : 'Generation', 'When', 'What changed',
 			html('span.visually-hidden', 'Action')].map(title => html('th', { scope: 'col' }, title))),
-		await historyRows(generations, items, signal));
+		await historyRows(generations, departed, items, signal));
 }
 
 export async function versionsPane(pane, { id }, signal) {

@@ -5,6 +5,7 @@
 #include "manager/control/backup/kept.h"
 #include "manager/control/internal.h"
 #include "manager/data/copies.h"
+#include "manager/data/history.h"
 #include "manager/volumes/origin.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
@@ -126,12 +127,21 @@ static bool is_snapshot_visible(void *item, const void *arg)
 	       (volume == NULL || snapshot->time_ms / 1000 >= volume->created_ms / 1000);
 }
 
+static Pb__BackupSnapshot *copy_snapshot(const struct restic_call *call,
+					 const Pb__BackupSnapshot *listed)
+{
+	Pb__BackupSnapshot *s = msg_clone_of(Pb__BackupSnapshot, listed);
+
+	s->is_undone = history_has_undone(call->store, s);
+	return s;
+}
+
 static void copy_snapshots(const struct restic_call *call, const Pb__ResticReply *from)
 {
 	Pb__VolumeBackupsReply *to = (Pb__VolumeBackupsReply *)call->reply;
 
 	for (size_t i = 0; i < from->n_snapshots; i++)
-		msg_add(&to->snapshots, &to->n_snapshots, msg_clone(&from->snapshots[i]->base));
+		msg_add(&to->snapshots, &to->n_snapshots, copy_snapshot(call, from->snapshots[i]));
 	msg_filter(to->snapshots, &to->n_snapshots, is_snapshot_visible, call);
 }
 
@@ -167,7 +177,7 @@ static void copy_project_snapshots(const struct restic_call *call, const Pb__Res
 	Pb__StackBackupsReply *to = (Pb__StackBackupsReply *)call->reply;
 
 	for (size_t i = 0; i < from->n_snapshots; i++) {
-		Pb__BackupSnapshot *s = msg_clone_of(Pb__BackupSnapshot, from->snapshots[i]);
+		Pb__BackupSnapshot *s = copy_snapshot(call, from->snapshots[i]);
 
 		msg_set_str(&s->target, call->target);
 		msg_add(&to->snapshots, &to->n_snapshots, s);

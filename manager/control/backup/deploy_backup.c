@@ -8,6 +8,7 @@
 #include "manager/volumes/saved_points.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 /* ---- the key ---- */
 
@@ -57,7 +58,8 @@ static bool gives_other_task_spec(const struct store_change *c)
 
 	if (new == NULL || new->removing || new->one_off)
 		return false;
-	return old == NULL || !msg_equal(&old->spec->task->base, &new->spec->task->base);
+	return old == NULL || !msg_equal(&old->spec->task->base, &new->spec->task->base) ||
+	       (service_is_owed(new) && new->must_start);
 }
 
 static bool changes_a_task_spec(const struct store_tx *tx)

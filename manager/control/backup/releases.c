@@ -98,7 +98,7 @@ Pb__KeptRelease *release_make(const struct store *s, const Pb__Stack *stack, uin
 	struct store_tx *view = store_tx_new(s, 0);
 
 	if (is_current)
-		release_renew_files(view, stack->id, release->spec);
+		release_take_present(view, stack->id, release->spec);
 	release_add_undeclared_files(view, stack->id, release->spec);
 	store_tx_free(view);
 	for (size_t i = 0; i < release->spec->n_services; i++)

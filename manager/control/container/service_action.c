@@ -363,7 +363,11 @@ static void add_prerequisites(const struct deployment *d, const Pb__ServiceSpec 
 static bool must_rerun(const struct deployment *d, const Pb__Service *s,
 		       const struct sw_strmap *prerequisites)
 {
-	return d->request->rerun_finished ||
+	const Pb__DeployIntent *intent = d->request->intent;
+	/* `compose run` and `scale` keep the release, and so they leave its data alone too. */
+	bool pays_debts = intent == NULL || intent->recreate != PB__RECREATE__RECREATE_NONE;
+
+	return d->request->rerun_finished || (pays_debts && service_is_owed(s)) ||
 	       (sw_strmap_has(prerequisites, s->spec->name) && !service_is_job(s) &&
 		stays_finished(d, s->spec->name));
 }

@@ -228,6 +228,11 @@ static bool has_same_settings(const struct deployment *d, const Pb__Service *s)
 	return have_same_containers(spec, old);
 }
 
+bool redeploy_changes_containers(const struct deployment *d, const Pb__Service *s)
+{
+	return redeploy_gives_new_tasks(d->tx, s) && !has_same_settings(d, s);
+}
+
 static bool never_recreates(const struct deployment *d)
 {
 	return d->request->intent != NULL &&

@@ -30,3 +30,5 @@ int redeploy_choose_mode(bool is_awaited, const Pb__Service *old, Pb__ServiceSpe
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Whether `tx` replaces the tasks of `s`: a stored service as `tx` leaves it, or NULL. */
 bool redeploy_gives_new_tasks(const struct store_tx *tx, const Pb__Service *s);
+/** Whether the deploy gives an existing service other containers, and does not merely renew them. */
+bool redeploy_changes_containers(const struct deployment *d, const Pb__Service *s);

@@ -43,10 +43,10 @@ int stack_check_intent(const Pb__StackApplyRequest *r, struct sw_error *err)
 {
 	static const Pb__DeployIntent no_intent = PB__DEPLOY_INTENT__INIT;
 	const Pb__DeployIntent *intent = r->intent ?: &no_intent;
-	const size_t lengths[] = {r->n_unselected,           intent->n_named,
-				  intent->n_without_restart, intent->n_config_hashes,
-				  intent->n_built,           intent->n_rebuilds,
-				  intent->n_named_networks,  intent->n_untraced_hashes};
+	const size_t lengths[] = {
+		r->n_unselected,          intent->n_named,           intent->n_without_restart,
+		intent->n_config_hashes,  intent->n_built,           intent->n_rebuilds,
+		intent->n_named_networks, intent->n_untraced_hashes, intent->n_build_contexts};
 
 	for (size_t i = 0; i < SW_COUNT(lengths); i++)
 		if (lengths[i] > STACK_OBJECTS_MAX)
