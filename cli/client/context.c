@@ -21,7 +21,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#define KEEP_ADDRESSES_LINE "keep-addresses\n"
+#define KEEP_ADDRESSES "keep-addresses"
 
 enum { MAX_CONTEXT_BYTES = 256 * 1024, MAX_NAME_LEN = 64 };
 
@@ -113,7 +113,7 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 
 	for (const char *p = text; *p != 0;) {
 		const char *address = sw_skip_prefix(p, "address ");
-		size_t line_len = strcspn(p, "\n");
+		size_t line_len = strcspn(p, "\r\n"); /* a CI secret may have Windows line ends */
 
 		if (sw_skip_prefix(p, "-----BEGIN CERTIFICATE") != NULL) {
 			char **field = c.ca == NULL ? &c.ca : c.cert == NULL ? &c.cert : NULL;
@@ -140,8 +140,8 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 
 			c.addresses = sw_strv_add(c.addresses, address_copy);
 		}
-		c.keep_addresses |= sw_skip_prefix(p, KEEP_ADDRESSES_LINE) != NULL;
-		p += line_len + (p[line_len] == '\n');
+		c.keep_addresses |= sw_skip_prefix(p, KEEP_ADDRESSES) == p + line_len;
+		p += line_len + (p[line_len] != 0);
 	}
 	rc = check_context(&c, err);
 	if (rc == 0)
@@ -158,7 +158,7 @@ char *context_serialize(const struct context *c)
 	for (char **a = c->addresses; a != NULL && *a != NULL; a++)
 		sw_buf_addf(&b, "address %s\n", *a);
 	if (c->keep_addresses)
-		sw_buf_add_str(&b, KEEP_ADDRESSES_LINE);
+		sw_buf_add_str(&b, KEEP_ADDRESSES "\n");
 	if (!context_uses_ssh(c))
 		sw_buf_addf(&b, "%s%s%s", c->ca, c->cert, c->key);
 	return sw_buf_take(&b);

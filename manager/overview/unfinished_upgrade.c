@@ -26,5 +26,7 @@ void survey_unfinished_upgrade(struct survey *sv)
 	}
 	if (n_nodes > PROBLEM_NAMES_MAX)
 		problem_add_detail(p, "So do %zu more nodes.", n_nodes - PROBLEM_NAMES_MAX);
+	problem_add_detail(p,
+			   "Run \"swarmctl cluster upgrade\", or remove the nodes that are gone.");
 	survey_add(sv, p);
 }

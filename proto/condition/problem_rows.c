@@ -555,10 +555,10 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 	[PROBLEM_UPGRADE_UNFINISHED] =
 		{"upgrade-unfinished", ABOUT_CLUSTER, SEVERITY(UPDATE), KEY_BY_TITLE,
 		 .title = "The cluster takes no changes until all nodes are upgraded",
-		 .next_step = "swarmctl cluster upgrade",
+		 .next_step = "swarmctl node ls",
 		 .cause =
 			 "An upgrade has skipped a release, and some nodes still have the old one.",
-		 .remedy = "Upgrade those nodes, or remove the ones that are gone."},
+		 .remedy = "Run \"swarmctl cluster upgrade\", or remove the nodes that are gone."},
 	[PROBLEM_CLUSTER_PAUSED] =
 		{"cluster-paused", ABOUT_CLUSTER, SEVERITY(UPDATE), KEY_BY_TITLE,
 		 .title = "This restored cluster is paused", .next_step = "swarmctl cluster resume",

@@ -124,7 +124,7 @@ check "with its files" ctl n1 exec seeded_app test -e /data/written
 check "the new folder is written to" ctl n1 exec seeded_app touch /data/later
 mv before compose.yaml
 check "the first folder is mounted again" laptop up -d --yes
-check "what was left behind is brought back" laptop volume carry seeded:./moved # 'swarmctl volume carry shop_uploads'
+check "what was left behind is brought back" laptop volume carry --yes seeded:./moved # 'swarmctl volume carry shop_uploads'
 check "with the later file" ctl n1 exec seeded_app test -e /data/later
 check "the project is reset" output_matches "is kept as seeded:./data.kept-" laptop up -d --reset ./data # 'swarmctl up --reset ./data'
 check "the project is removed" laptop down

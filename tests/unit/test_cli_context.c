@@ -78,6 +78,18 @@ static void a_saved_context_is_readable_only_by_its_owner(void **state)
 	context_fini(&c);
 }
 
+static void expect_the_same_with_windows_line_ends(const char *text, const struct context *clean)
+{
+	sw_auto(sw_buf) struct sw_buf saved = SW_BUF_INIT(1 << 16);
+	sw_auto(context) struct context c = {0};
+	struct sw_error err;
+
+	for (const char *p = text; *p != 0; p++)
+		sw_buf_addf(&saved, "%s%c", *p == '\n' ? "\r" : "", *p);
+	assert_int_equal(context_parse(sw_buf_str(&saved), &c, &err), 0);
+	assert_string_equal(c.addresses[0], clean->addresses[0]);
+}
+
 static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 {
 	/*
@@ -98,6 +110,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 	assert_int_equal(pki_new_key_and_csr(&other_key, &csr, &err), 0);
 	text[strlen(text) - 1] = 0; /* the final newline is optional */
 	assert_int_equal(context_parse(text, &complete_context, &err), 0);
+	expect_the_same_with_windows_line_ends(text, &complete_context);
 	sw_autofree char *key = sw_asprintf("%s\n", complete_context.key);
 	const char *const parts[] = {['a'] = "address n1:2377\n",
 				     ['e'] = "address \n",

@@ -47,6 +47,11 @@ static void a_project_without_new_keys_is_deployed_with_a_warning(void **state)
 	assert_int_equal(check(oldest_supported_format, "shop", REVIEWED), 0);
 	assert_int_equal(reply->n_command_warnings, 1);
 	assert_non_null(strstr(reply->command_warnings[0], "deploy/client --from USER@MANAGER"));
+	/* A follower of release 0.6 passes a current client's call on as its own. */
+	assert_int_equal(check(oldest_supported_format, "shop",
+			       "risk_terms { takes_backups: true variables { } }"),
+			 0);
+	assert_int_equal(reply->n_command_warnings, 0);
 }
 
 static void a_new_key_of_a_service_refuses_only_its_project(void **state)

@@ -102,6 +102,9 @@ static int stand_in_for_headers(uint32_t release, const Pb__StackApplyRequest *r
 {
 	if (!r->dry_run && (r->risk_terms == NULL || !r->risk_terms->takes_backups))
 		return refuse("before 0.6", err);
+	/* No client of release 0.6 sends this. */
+	if (r->risk_terms != NULL && r->risk_terms->variables != NULL)
+		return 0;
 	plan_warn_about_command(reply, CLIENT_OUTDATED_WARNING, format_version_text(release).text,
 				format_version_text(newest_supported_format).text);
 	return 0;

@@ -26,7 +26,7 @@ check_orders "in Docker"
 require "the shop is adopted" laptop adopt shop
 check "its ports may open on every node" laptop adopt --open-ports shop
 check "the first deploy asks before it replaces the server's writable file" \
-	output_matches 'shop_web gets other files at /shop.conf' exits_with 7 laptop up -d
+	output_matches 'hidden-data: .* its files are in "/srv/shop/shop.conf"' exits_with 7 laptop up -d
 check "it does not warn of its data" output_lacks "not sent" laptop up -d --yes
 check "the folder is taken over" output_matches "is now shop:./uploads" laptop volume take-over /srv/shop/uploads
 check "a repetition succeeds" output_is shop:./uploads laptop volume take-over shop:./uploads

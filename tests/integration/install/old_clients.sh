@@ -26,7 +26,7 @@ echo "== the previous release's client"
 check "this release's client is not warned" output_lacks "next release" client "$current" ann service ls
 check "the previous one deploys, with one warning" output_is 1 count_warnings client "$previous" ci up -d
 RELEASE=2 check "it updates" client "$previous" ci up -d
-check "and runs a command" output_matches "^2" client "$previous" ci compose run --rm web printenv RELEASE
+check "and runs a command" output_matches "^RELEASE=2" client "$previous" ci compose run --rm web env
 check "status names its key" within 10 output_matches "The key ci was last used by swarmctl 0.6, which the next release will refuse" cluster_status
 check "but not the other" output_lacks "The key ann" cluster_status
 check "that is no alert" within 30 ctl n1 status
@@ -47,7 +47,7 @@ for command in "up -d" "service ls" "logs shop_web" "exec shop_web true"; do
 	check "the previous one's $command is refused" output_matches \
 		"swarmctl 0.6 is too old for this cluster: get its own with deploy/client --from USER@MANAGER" exits_with 1 client "$previous" ci $command
 done
-check "nothing was deployed" output_is 3 ctl n1 exec shop_web printenv RELEASE
+check "nothing was deployed" output_matches "^RELEASE=3" ctl n1 exec shop_web env
 is_named_as_refused() { exits_with 1 client "$previous" ci up -d && output_matches "swarmctl 0.6, which is refused" cluster_status; }
 check "status names the refused key" within 10 is_named_as_refused
 cd /

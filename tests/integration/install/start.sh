@@ -89,7 +89,8 @@ check "and knows the release" on_laptop swarmctl node add --method archive --ski
 echo "== servers that are in a cluster"
 check "an older clone is refused" output_matches 'newer than this clone.* "git pull"' not start root@n1
 echo 'swarm-node (99.0.0) unstable; urgency=medium' >"my clone/debian/changelog" && commit second
-check "a newer one offers the upgrade" output_matches "runs Swarm 0.7.0.*upgrade all nodes\?.*add --yes" not start root@n1
+check "a newer one offers the upgrade" output_matches "runs Swarm 0.7.0.*upgrade all nodes\?" not start root@n1
+check "and says how to agree" output_matches "nothing was changed. To agree, add --yes" not start root@n1
 check "a worker is refused" output_matches "Name one of the managers" not start root@n3
 check "a second server is pointed to node add" output_matches "run: swarmctl node add root@n2" not start root@n2
 # shellcheck disable=SC2086

@@ -91,7 +91,7 @@ LAB=$LAB $lab_script upgrade \$(uname -n) $bin/next"
 mkdir -p home/.local/bin && ln -s "$(readlink home/bin/swarmctl)" home/.local/bin/swarmctl
 check "this laptop lacks a login" output_matches "add --host n3=USER@HOST" not start root@n1
 check "a link from an earlier run leads to the new client too" output_matches client-0.8.0/ readlink home/.local/bin/swarmctl
-check "it is not begun without a yes" output_matches "To agree, add --yes" not start --host n3=root@n3 root@n1
+check "it is not begun without a yes" output_matches "nothing was upgraded.*add --yes" not start --host n3=root@n3 root@n1
 check "so the nodes are as they were" output_is "n1=0.7.0 n3=0.7.0" versions
 touch apt-fails
 check "it stops at n3" output_matches "stopped.*n3" not start --host n3=root@n3 --yes root@n1
