@@ -1,6 +1,5 @@
 #include "cli/deploy/request.h"
 
-#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/client/dialect.h"
@@ -43,6 +42,17 @@ static void add_config_hashes(const struct compose_result *project, Pb__DeployIn
 	intent->adds_config_hashes = dialect()->prints_compose_model;
 }
 
+/* Builds with the same context get the same number. */
+static size_t number_context(const struct compose_result *project,
+			     const struct compose_build *build)
+{
+	const struct compose_build *first = project->builds;
+
+	while (first != build && !sw_streq(first->context, build->context))
+		first++;
+	return (size_t)(first - project->builds);
+}
+
 /* A service may run the image that another one builds. */
 static void add_built_services(const struct compose_result *project, Pb__DeployIntent *intent)
 {
@@ -53,12 +63,14 @@ static void add_built_services(const struct compose_result *project, Pb__DeployI
 
 		if (build == NULL)
 			continue;
+		msg_add_str(&intent->built, &intent->n_built, s->name);
+		if (build->context == NULL) /* the command builds nothing, and so has not read it */
+			continue;
 		Pb__KeyValue *context = msg_new(&pb__key_value__descriptor);
 
 		msg_set_str(&context->key, s->name);
-		msg_set_str(&context->value, sw_id_format(sw_hash_str(build->context)).text);
+		context->value = sw_asprintf("%zu", number_context(project, build));
 		msg_add(&intent->build_contexts, &intent->n_build_contexts, context);
-		msg_add_str(&intent->built, &intent->n_built, s->name);
 	}
 }
 

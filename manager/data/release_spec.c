@@ -339,6 +339,7 @@ void release_follow_services(struct store_tx *tx)
 				  *s = (const Pb__Service *)c.new;
 
 		if (old == NULL || s == NULL || s->revision_id == old->revision_id ||
+		    release_find_current(store_tx_get_store(tx), s->stack_id) == NULL ||
 		    is_same_program(old->spec, s->spec))
 			continue;
 		if (ordered_map_set(&renamed, ordered_map_id_key(s->stack_id), tx) == NULL)

@@ -333,23 +333,6 @@ void lasting_guards_follow_pass(struct store_tx *tx)
 	}
 }
 
-Pb__ServiceSpec *lasting_guards_extend_update(const struct store_tx *tx, const Pb__Service *s)
-{
-	bool is_unproven =
-		s->update != NULL && (s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING ||
-				      s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED);
-
-	if (!is_unproven || s->prev_spec == NULL)
-		return NULL;
-	sw_automsg Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, s->spec);
-	Pb__Service before = *s;
-
-	before.spec = s->prev_spec;
-	sw_autostrv char **kept = lasting_guards_apply_to_service(tx, spec, &before);
-
-	return kept != NULL ? take_ptr(&spec) : NULL;
-}
-
 /* ---- what the guards need ---- */
 
 struct needs {

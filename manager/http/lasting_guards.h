@@ -24,11 +24,6 @@ char **lasting_guards_apply_to_service(const struct store_tx *tx, Pb__ServiceSpe
 /** Does that for the automatic rollbacks that a pass of the leader has just begun. */
 void lasting_guards_follow_pass(struct store_tx *tx);
 /**
- * The old version may rely on a guard that its update drops. Until the update has succeeded, this returns the
- * service's spec with such guards put back, and otherwise NULL. The caller frees it.
- */
-Pb__ServiceSpec *lasting_guards_extend_update(const struct store_tx *tx, const Pb__Service *s);
-/**
  * Returns the names of the services that are the authenticators of guards, or define their middlewares,
  * once `back` has been applied. The guards of other projects count too. The caller frees the names.
  */

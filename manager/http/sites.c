@@ -1,7 +1,7 @@
 #include "manager/http/sites.h"
 
 #include "base/mem.h"
-#include "manager/http/lasting_guards.h"
+#include "manager/http/late_guards.h"
 #include "manager/http/maintenance.h"
 #include "manager/http/site.h"
 #include "proto/format_version.h"
@@ -409,9 +409,10 @@ static Pb__HttpSite *make_site(struct site_context *context, const Pb__Service *
 {
 	if (!site_is_requested(s))
 		return msg_new(&pb__http_site__descriptor);
-	sw_automsg Pb__ServiceSpec *guarded = lasting_guards_extend_update(context->tx, s);
+	Pb__HttpSite *site = site_new(context, s->spec);
 
-	return site_new(context, guarded ?: s->spec);
+	late_guards_keep(context->tx, s, site);
+	return site;
 }
 
 bool sites_run(struct sites *sites, struct store_tx *tx, struct sw_rand *rand, size_t max_changes)

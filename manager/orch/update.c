@@ -545,7 +545,7 @@ void update_roll_back(struct service_view *v, const char *reason)
 	}
 	mark_generation_failed(v);
 	s->update->failed_task_id = 0;
-	s->dependencies_met = true; /* the update may have been waiting */
+	s->dependencies_met |= s->spec->n_depends_on > 0; /* the update may have been waiting */
 	s->update->state = PB__UPDATE_STATE__ROLLBACK_RUNNING;
 	s->update->automatic = true;
 	s->update->started_ms = v->now_ms;

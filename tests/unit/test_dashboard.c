@@ -80,14 +80,14 @@ static void log_sent_bytes(void *log, const void *p, size_t n)
 	sw_buf_add_str(log, sw_hex(p, n, hex));
 }
 
-static void the_page_can_access_only_four_kinds_of_object(void **state)
+static void the_page_can_access_only_five_kinds_of_object(void **state)
 {
 	unsigned n_allowed = 0;
 
 	(void)state;
 	for (int kind = -1; kind < 100; kind++)
 		n_allowed += descriptor_if_kind_is_allowed((Pb__Kind)kind) != NULL;
-	assert_int_equal(n_allowed, 4);
+	assert_int_equal(n_allowed, 5);
 }
 
 static void log_received_length(void *log, const char *text, size_t n)
@@ -260,7 +260,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_our_own_host_and_origin_are_allowed),
 		cmocka_unit_test(only_calls_on_the_allowlist_are_forwarded),
-		cmocka_unit_test(the_page_can_access_only_four_kinds_of_object),
+		cmocka_unit_test(the_page_can_access_only_five_kinds_of_object),
 		cmocka_unit_test(a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once),
 		cmocka_unit_test(frames_are_parsed_even_if_they_arrive_one_byte_at_a_time),
 		cmocka_unit_test(

@@ -184,6 +184,22 @@ static void deliver(int node)
 					    assigner_acked_index(assigner, node));
 }
 
+/* No task runs here, and a dropped guard would stay until its update has completed. */
+static void complete_updates(void)
+{
+	struct store_tx *tx = store_tx_new(world->store, world->now_ms);
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(world->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
+		if (((const Pb__Service *)o)->update != NULL)
+			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, o->id))
+				->update->state = PB__UPDATE_STATE__UPDATE_COMPLETED;
+	if (!store_tx_is_empty(tx))
+		commit(world, tx);
+	store_tx_free(tx);
+}
+
 static void do_deploy(char *args)
 {
 	struct compose_options options = {.name = transcript_next_word(&args),
@@ -209,6 +225,7 @@ static void do_deploy(char *args)
 			say(sw_asprintf("warning: %s", reply->warnings[i]));
 		for (size_t i = 0; i < reply->risk_report->n_risks; i++)
 			say(sw_asprintf("risk: %s", reply->risk_report->risks[i]->text));
+		complete_updates();
 	}
 	assert_int_equal(unlink("stack.yml"), 0);
 }

@@ -333,13 +333,13 @@ static const struct problem_case {
 	{"port-kept", "shop_db does not get a published port everywhere", BY_TITLE,
 	 "shop_db shop n2",
 	 "NODE n2 description { kept_ports { service_id: shop port: 80 program: nginx } }"},
-	{"migration-pending", "shop_db has not run on the project's data", NOT_IN_0_4,
-	 "shop_db shop", JOB("is_owed: true")},
 	{"orphan-route", "shop_db is no longer in its project, but still has a route", NOT_IN_0_4,
 	 "shop_db shop",
 	 "HTTP_SITE shop rules { host: \"a.example\" }; "
 	 "STACK shop generation: 2; STACK_GENERATION g2 stack_id: shop generation: 2 spec { name: "
 	 "shop }"},
+	{"migration-pending", "shop_db has not run on the project's data", NOT_IN_0_4,
+	 "shop_db shop", JOB("is_owed: true")},
 	{"data-left-on-node", "shop_db left data behind", BY_TITLE, "shop_db shop shop_a",
 	 "VOLUME_COPY shop_a@n2 name: shop_a node_id: n2 last_user: \"shop_db.1\""},
 	{"data-hidden", "shop_db left data behind in shop_old", BY_TITLE, "shop_db shop shop_old",

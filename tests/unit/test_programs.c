@@ -151,11 +151,11 @@ static void a_failure_returns_the_program_and_no_other(void **state)
 static void one_build_context_is_one_program(void **state)
 {
 	(void)state;
-	release(RUN("web", "shop-web@1", "", "") RUN("worker", "shop-worker@1", "", ""));
+	release(RUN("web", "shop-web@1a", "", "") RUN("worker", "shop-worker@1", "", ""));
 	deploy_stack("intent { follows_compose: true build_contexts { key: shop_web value: a } "
 		     "build_contexts { key: shop_worker value: a } }",
 		     "shop",
-		     RUN("web", "shop-web@2", "", "") RUN("worker", "shop-worker@2", "", ""));
+		     RUN("web", "shop-web@2a", "", "") RUN("worker", "shop-worker@2", "", ""));
 	crash("web");
 	assert_string_equal(running("worker")->image, "shop-worker@1");
 }

@@ -37,9 +37,9 @@ static struct program *program_of(struct programs *p, const Pb__ServiceSpec *spe
 {
 	const char *context = sw_strmap_get(&p->contexts, spec->name);
 	const char *image = spec->task->container->image;
-	sw_autofree char *key =
-		context != NULL ? sw_asprintf("context %s", context)
-				: sw_asprintf("image %.*s", (int)strcspn(image, "@"), image);
+	sw_autofree char *key = context != NULL
+					? sw_asprintf("context %s", context)
+					: sw_asprintf("image %s", strchr(image, '@') ?: image);
 	struct program *program = sw_strmap_get(&p->by_key, key);
 
 	if (program == NULL) {

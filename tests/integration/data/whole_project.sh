@@ -43,7 +43,8 @@ start_lab 1 1
 make_cheap_repository "$work_dir/vault" "$work_dir/password"
 check "there is a target" ctl n1 backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
 check "and a secret" eval 'echo good | ctl n1 secret create key -'
-require "the project is deployed" release m1
+check "the project is deployed" release m1
+[ $has_failed = 0 ] || finish_test
 
 echo "== a program returns together"
 task=$(worker_task)
@@ -56,13 +57,13 @@ check "a secret makes it crash" output_matches "key has its earlier content agai
 check "the worker has the earlier content" output_is good in_worker /run/secrets/key
 
 echo "== an undo"
-require "the next release is good" release m2
+check "the next release is good" release m2
 before=$(migrations)
 check "its database is changed by hand" laptop service update --env-add TUNED=1 shop_db
-require "a release follows" release m3
+check "a release follows" release m3
 entry=$(last_entry)
-require "and an attempt to mend it" release m4
-check "both are undone" output_lacks "the migration shop_migrate" laptop stack undo --yes shop "$entry"
+check "and an attempt to mend it" release m4
+check "both are undone" output_lacks "has not run on" laptop stack undo --yes shop "$entry"
 check "no migration has run twice" output_is "$before" migrations
 check "the database is as it really ran" output_matches TUNED=1 ctl n1 exec shop_db env
 check "the worker is too" output_is m2 in_worker /version
@@ -71,9 +72,9 @@ echo "== a restore"
 check "the backup with the undone data is marked" output_matches "undone since" laptop stack backups shop
 check "a restore passes it over" output_matches "passed over because an undo has set its data aside" laptop stack restore --yes shop
 check "so the data stays good" output_is "$before" migrations
-require "a release migrates it" release m5
+check "a release migrates it" release m5
 check "the backup from before lacks that migration" \
-	output_matches "the migration shop_migrate has not completed on this data" laptop stack restore --yes shop
+	output_matches "shop_migrate has not run on the project's data" laptop stack restore --yes shop
 check "the restore has not run it" output_is "$before" migrations
 check "status names it" output_matches "shop_migrate has not run on the project's data" despite_alerts ctl n1 status
 check "a one-off command does not run it" laptop compose run --rm web true

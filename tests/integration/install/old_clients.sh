@@ -26,7 +26,7 @@ echo "== the previous release's client"
 check "this release's client is not warned" output_lacks "next release" client "$current" ann service ls
 check "the previous one deploys, with one warning" output_is 1 count_warnings client "$previous" ci up -d
 RELEASE=2 check "it updates" client "$previous" ci up -d
-check "and runs a command" output_matches "^RELEASE=2" client "$previous" ci compose run --rm web env
+RELEASE=2 check "and runs a command" output_matches "^RELEASE=2" client "$previous" ci compose run --rm web env
 check "status names its key" within 10 output_matches "The key ci was last used by swarmctl 0.6, which the next release will refuse" cluster_status
 check "but not the other" output_lacks "The key ann" cluster_status
 check "that is no alert" within 30 ctl n1 status
