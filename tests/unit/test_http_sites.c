@@ -225,7 +225,8 @@ static void do_deploy(char *args)
 			say(sw_asprintf("warning: %s", reply->warnings[i]));
 		for (size_t i = 0; i < reply->risk_report->n_risks; i++)
 			say(sw_asprintf("risk: %s", reply->risk_report->risks[i]->text));
-		complete_updates();
+		if (reply->risk_report->n_risks > 0)
+			complete_updates();
 	}
 	assert_int_equal(unlink("stack.yml"), 0);
 }
