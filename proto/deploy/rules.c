@@ -21,6 +21,7 @@ static const struct deploy_rules compose_rules = {
 	.retries_given_up = true,
 	.announces_scaling = true,
 	.keeps_containers = true,
+	.joins_updates = true,
 	.restarts_with_files = true,
 };
 

@@ -30,6 +30,7 @@ struct deploy_rules {
 	bool retries_given_up;  /* gives new tasks to a service that has failed for good */
 	bool announces_scaling; /* the files undo `compose scale`, even if they give no number */
 	bool keeps_containers; /* a deploy can create them stopped, unpause them, or run them again */
+	bool joins_updates;    /* a program's services succeed or return together */
 	bool restarts_with_files; /* a deploy tells a restart from a recreation (fate.h) */
 };
 

@@ -83,7 +83,7 @@ static bool is_updated(const struct deployment *d, const Pb__Service *s)
 {
 	bool runs_once = service_is_job(s) && s->spec->schedule == NULL;
 
-	return spec_follows_compose(s->spec) && !runs_once &&
+	return rules_of_service(s->spec)->joins_updates && !runs_once &&
 	       store_service(d->store, s->id) != NULL && redeploy_changes_containers(d, s);
 }
 
@@ -162,7 +162,7 @@ void programs_join_file_updates(struct control *c, struct store_tx *tx)
 	     store_tx_next_change(tx, PB__KIND__KIND_SERVICE, &it, &change);) {
 		const Pb__Service *s = (const Pb__Service *)change.new;
 
-		if (!redeploy_gives_new_tasks(tx, s) || !spec_follows_compose(s->spec))
+		if (!redeploy_gives_new_tasks(tx, s) || !rules_of_service(s->spec)->joins_updates)
 			continue;
 		id = id ?: ctl_new_id(c);
 		join(store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id), id)->is_of_file = true;
