@@ -9,8 +9,7 @@
 #include "cli/output/way_back.h"
 #include "proto/data/volume_group.h"
 #include "proto/msg.h"
-
-enum { SWAP_WAIT_MS = 5 * 60 * 1000 };
+#include "proto/standby/sync_state.h"
 
 /* ---- the release ---- */
 
@@ -40,126 +39,191 @@ static void bring_release(struct joint_follow *f, struct sw_error *deploy_err)
 		(void)!cancel(f, &ignored);
 }
 
-/* ---- the switch ---- */
+/* ---- progress ---- */
 
-static const char *describe_phase(const Pb__VolumeStatusReply *s)
+static char *describe_phase(const struct joint_follow *f, const Pb__VolumeStatusReply *s)
 {
-	if (s->group->operation->stopped_ms != 0 ||
-	    s->group->state == PB__GROUP_STATE__GROUP_PROMOTING)
-		return "stopping the services";
-	if (s->activity == PB__VOLUME_ACTIVITY__ACTIVITY_READING ||
-	    s->group->state == PB__GROUP_STATE__GROUP_UNPACKING)
-		return "reading the backup";
-	return "copying the data to its nodes";
+	const Pb__GroupOperation *op = group_operation(s->group);
+	Pb__GroupState state = s->group->state;
+
+	if (state == PB__GROUP_STATE__GROUP_STEADY)
+		return sw_asprintf("starting on %s", s->primary);
+	if (state == PB__GROUP_STATE__GROUP_CLOSING && !op->uses_disk)
+		return sw_strdup("stopping the tasks, and copying the last changes");
+	if (op->stopped_ms != 0 || state == PB__GROUP_STATE__GROUP_PROMOTING)
+		return sw_strdup(f->stack != NULL ? "stopping the services" : "stopping the tasks");
+	if (state == PB__GROUP_STATE__GROUP_UNPACKING ||
+	    s->activity == PB__VOLUME_ACTIVITY__ACTIVITY_READING)
+		return sw_asprintf("reading the backup from %s", op->backup_target);
+	return f->stack != NULL ? sw_strdup("copying the data to its nodes")
+				: sw_asprintf("copying to %s", s->target);
 }
 
-static int judge_end(struct joint_follow *f, const char *error, const struct sw_error *deploy_err,
-		     struct sw_error *err)
+static bool is_resyncing(const Pb__VolumeGroup *g)
 {
-	f->has_switched = *error == 0;
-	if (f->has_switched)
-		return 0;
+	return g->state == PB__GROUP_STATE__GROUP_COPYING && group_operation(g)->uses_disk &&
+	       group_sync(g)->standby_id == group_target_id(g) &&
+	       !group_standby_report(g)->is_in_sync;
+}
+
+static void show_progress(const struct joint_follow *f, struct progress_line *line,
+			  const Pb__VolumeStatusReply *s)
+{
+	sw_autofree char *name =
+		f->stack != NULL ? sw_strdup(f->stack) : group_display_name(s->group);
+	sw_autofree char *phase = describe_phase(f, s);
+	sw_autofree char *percent = sw_asprintf("%u %%", group_standby_report(s->group)->percent);
+	bool is_held = f->stack != NULL && group_operation(s->group)->stopped_ms != 0;
+
+	if (is_resyncing(s->group))
+		progress_line_show(line, name, phase, percent);
+	else
+		progress_line_show_bytes(line, name, phase, is_held ? 0 : s->n_bytes);
+}
+
+/* ---- the switch ---- */
+
+bool joint_follow_is_in(const Pb__VolumeGroup *g, uint64_t operation_id)
+{
+	return g != NULL && g->n_members > 0 && operation_id != 0 &&
+	       group_operation(g)->id == operation_id;
+}
+
+static int fail_unchanged(const struct joint_follow *f, const Pb__VolumeStatusReply *s,
+			  const char *error, const struct sw_error *deploy_err,
+			  struct sw_error *err)
+{
 	if (deploy_err->code != 0)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"no data was replaced, because the release could not be deployed: %s",
 			deploy_err->msg);
-	return sw_fail(err, SW_EPRECOND, "nothing of %s was replaced: %s", f->stack, error);
+	if (f->stack != NULL)
+		return sw_fail(err, SW_EPRECOND, "nothing of %s was replaced: %s", f->stack, error);
+	if (!joint_follow_is_in(s->group, f->operation_id))
+		return sw_fail(err, SW_EPRECOND, "nothing was changed: %s", error);
+	sw_autofree char *name = group_display_name(s->group);
+
+	return sw_fail(err, SW_EPRECOND, "%s %s unchanged on %s: %s", name,
+		       s->group->n_members > 1 ? "stay" : "stays", s->primary, error);
 }
 
 /* The managers give each step a deadline. */
-static int await_switch(struct joint_follow *f, Pb__VolumeStatusReply **s, struct sw_error *err)
+static int look_for_switch(struct joint_follow *f, const Pb__VolumeStatusReply *s,
+			   struct progress_line *line, struct sw_error *deploy_err,
+			   struct sw_error *err)
+{
+	bool is_ours = joint_follow_is_in(s->group, f->operation_id);
+
+	if (!is_ours && *s->last_event == 0)
+		return sw_fail(err, SW_EUNKNOWN,
+			       "another command has taken over the data: \"swarmctl events --since "
+			       "10m\" says how this one ended");
+	if (!is_ours)
+		return fail_unchanged(f, s, s->last_event, deploy_err, err);
+	const Pb__GroupOperation *op = s->group->operation;
+	bool has_ended = s->group->state == PB__GROUP_STATE__GROUP_STEADY;
+
+	f->has_deployed |= op->has_release;
+	if (has_ended && *op->error != 0)
+		return fail_unchanged(f, s, op->error, deploy_err, err);
+	f->has_switched = has_ended;
+	bool needs_release = f->deploy != NULL && !f->has_deployed && op->awaits_release &&
+			     op->release == NULL && op->stopped_ms != 0 && *op->error == 0;
+
+	if (needs_release && !has_ended) {
+		progress_line_fini(line);
+		bring_release(f, deploy_err);
+	}
+	return 0;
+}
+
+static int check_node(const struct joint_follow *f, const Pb__VolumeStatusReply *s,
+		      uint64_t since_ms, struct sw_error *err)
+{
+	sw_autofree char *name = group_display_name(s->group);
+	bool is_late = f->timeout_ms != 0 && sw_mono_ms() - since_ms > f->timeout_ms;
+
+	if (*s->group->problem != 0)
+		return sw_fail(err, SW_EPRECOND, "%s can't put %.200s in place: %s", s->primary,
+			       name, s->group->problem);
+	if (is_late && !group_is_established(s->group))
+		return sw_fail(err, SW_ETIMEOUT,
+			       "%s has yet to put %.200s in place. Its services wait for that "
+			       "(swarmctl status)",
+			       s->primary, name);
+	return 0;
+}
+
+/* After the switch, this only waits until the group's node has put the data in place. */
+static int follow_group(struct joint_follow *f, uint64_t group_id, uint64_t operation_id,
+			struct sw_error *err)
 {
 	sw_auto(progress_line) struct progress_line line = {f->out->is_quiet};
+	sw_automsg Pb__VolumeStatusReply *s = NULL;
 	struct sw_error deploy_err = {0};
+	uint64_t switched_ms = 0;
 
-	while (group_poll(f->client, f->group_id, f->operation_id, s, err) == 0) {
-		const Pb__VolumeGroup *g = (*s)->group;
-		bool is_ours =
-			g != NULL && g->n_members > 0 && group_operation(g)->id == f->operation_id;
+	while (group_poll(f->client, group_id, operation_id, &s, err) == 0) {
+		if (!f->has_switched && look_for_switch(f, s, &line, &deploy_err, err) != 0)
+			break;
+		/* It has been merged into another group, which happens only once its tasks run. */
+		if (s->group == NULL)
+			return 0;
+		bool is_ours = joint_follow_is_in(s->group, operation_id);
 
-		if (!is_ours && *(*s)->last_event == 0)
-			return sw_fail(err, SW_EUNKNOWN,
-				       "another command has taken over the data of %s: \"swarmctl "
-				       "events --since 10m\" says how this one ended",
-				       f->stack);
-		if (!is_ours)
-			return judge_end(f, (*s)->last_event, &deploy_err, err);
-		const Pb__GroupOperation *op = g->operation;
-
-		f->has_deployed |= op->has_release;
-		if (g->state == PB__GROUP_STATE__GROUP_STEADY)
-			return judge_end(f, op->error, &deploy_err, err);
-		bool needs_release = f->deploy != NULL && !f->has_deployed && op->awaits_release &&
-				     op->release == NULL && op->stopped_ms != 0 && *op->error == 0;
-
-		if (needs_release) {
-			progress_line_fini(&line);
-			bring_release(f, &deploy_err);
+		if (f->has_switched && is_ours) {
+			msg_cleanup(&f->status);
+			f->status = msg_clone_of(Pb__VolumeStatusReply, s);
 		}
-		progress_line_show_bytes(&line, f->stack, describe_phase(*s),
-					 op->stopped_ms == 0 ? (*s)->n_bytes : 0);
+		if (f->has_switched && switched_ms == 0)
+			switched_ms = sw_mono_ms();
+		if (f->has_switched && check_node(f, s, switched_ms, err) != 0)
+			break;
+		if (f->has_switched && group_is_established(s->group)) {
+			progress_line_fini(&line);
+			if (f->operation_id != 0)
+				restore_report_own_paths(f->out, s);
+			return 0;
+		}
+		if (is_ours)
+			show_progress(f, &line, s);
 	}
 	return err->code;
 }
 
-/* A group that is gone has been merged into another, which happens only once its tasks run. */
-static int await_data_in_place(const struct joint_follow *f, uint64_t group_id,
-			       struct sw_error *err)
+const Pb__HistoryItem *joint_follow_change(const struct joint_follow *f)
 {
-	uint64_t deadline_ms = sw_mono_ms() + SWAP_WAIT_MS;
-	sw_automsg Pb__VolumeStatusReply *s = NULL;
-	int rc;
-
-	while ((rc = group_poll(f->client, group_id, 0, &s, err)) == 0 && s->group != NULL &&
-	       !group_is_established(s->group)) {
-		sw_autofree char *name = group_display_name(s->group);
-
-		if (*s->group->problem != 0)
-			return sw_fail(err, SW_EPRECOND, "%s can't put %.200s in place: %s",
-				       s->primary, name, s->group->problem);
-		if (sw_mono_ms() > deadline_ms)
-			return sw_fail(
-				err, SW_ETIMEOUT,
-				"%s has the restored %.200s, but has not put it in place. Its "
-				"services wait for that (swarmctl status)",
-				s->primary, name);
-	}
-	if (rc == 0 && s->group != NULL)
-		restore_report_own_paths(f->out, s);
-	return rc;
-}
-
-static void warn_of_owed_migrations(const struct joint_follow *f, const Pb__DataChange *entry)
-{
-	for (size_t i = 0; i < entry->n_owed_migrations; i++)
-		reporter_warn(f->out,
-			      "the migration %s has not completed on this data. It was not "
-			      "started, and the next \"swarmctl up\" runs it",
-			      entry->owed_migrations[i]);
+	return f->status != NULL ? f->status->change : NULL;
 }
 
 int joint_follow_run(struct joint_follow *f, struct sw_error *err)
 {
-	sw_automsg Pb__VolumeStatusReply *s = NULL;
-	int rc = await_switch(f, &s, err);
+	int rc = follow_group(f, f->group_id, f->operation_id, err);
 
-	if (rc == 0 && s->change != NULL)
-		f->change = take_ptr(&s->change);
-	if (f->change != NULL && f->change->entry != NULL)
-		warn_of_owed_migrations(f, f->change->entry);
-	for (size_t i = 0; rc == 0 && i < s->group->operation->n_joint_ids; i++)
-		rc = await_data_in_place(f, s->group->operation->joint_ids[i], err);
+	if (f->status == NULL)
+		return rc;
+	const Pb__GroupOperation *op = f->status->group->operation;
+	const Pb__DataChange *entry = f->status->change != NULL ? f->status->change->entry : NULL;
+
+	for (size_t i = 0; entry != NULL && i < entry->n_owed_migrations; i++)
+		reporter_warn(f->out,
+			      "the migration %s has not completed on this data. It was not "
+			      "started, and the next \"swarmctl up\" runs it",
+			      entry->owed_migrations[i]);
+	for (size_t i = 0; rc == 0 && i < op->n_joint_ids; i++)
+		if (op->joint_ids[i] != f->group_id)
+			rc = follow_group(f, op->joint_ids[i], /* operation_id */ 0, err);
 	return rc;
 }
 
 void joint_follow_say_how_to_go_back(const struct joint_follow *f)
 {
-	way_back_print(f->out->out, f->change);
+	way_back_print(f->out->out, joint_follow_change(f));
 	fflush(f->out->out);
 }
 
 void joint_follow_fini(struct joint_follow *f)
 {
-	msg_free((ProtobufCMessage *)take_ptr(&f->change));
+	msg_free((ProtobufCMessage *)take_ptr(&f->status));
 }

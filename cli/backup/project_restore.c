@@ -316,6 +316,7 @@ static int follow(struct restoring *r, struct sw_error *err)
 		.stack = r->stack,
 		.group_id = r->started->group_id,
 		.operation_id = r->started->operation_id,
+		.timeout_ms = JOINT_FOLLOW_TIMEOUT_MS,
 		.deploy = r->wish->brings_release ? restoring_on_held : NULL,
 		.arg = r,
 	};

@@ -155,6 +155,7 @@ int undo_run(struct undo *u, struct sw_error *err)
 		.stack = u->stack,
 		.group_id = u->plan->group_id,
 		.operation_id = u->plan->operation_id,
+		.timeout_ms = JOINT_FOLLOW_TIMEOUT_MS,
 		.deploy = changes_release(u) ? undo_on_held : NULL,
 		.arg = u,
 	};
@@ -163,8 +164,10 @@ int undo_run(struct undo *u, struct sw_error *err)
 	if (rc == 0)
 		fprintf(u->out->out, "%s has the data%s from before d%" PRIu64 " again.\n",
 			u->stack, f.has_deployed ? " and the release" : "", u->number);
-	if (f.change != NULL && f.change->entry != NULL)
-		u->new_number = f.change->entry->number;
+	const Pb__HistoryItem *change = joint_follow_change(&f);
+
+	if (change != NULL && change->entry != NULL)
+		u->new_number = change->entry->number;
 	joint_follow_say_how_to_go_back(&f);
 	return rc;
 }

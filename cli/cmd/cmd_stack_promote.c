@@ -50,18 +50,17 @@ static int confirm_and_begin(struct cli *cli, Pb__StackPromoteReply **ret, struc
 
 static int await_data(struct cli *cli, const Pb__StackPromoteReply *begun, struct sw_error *err)
 {
-	for (size_t i = 0; i < begun->n_data; i++) {
-		const Pb__PromotedData *data = begun->data[i];
-		Pb__VolumeReply started = PB__VOLUME_REPLY__INIT;
+	sw_auto(joint_follow) struct joint_follow f =
+		volume_make_follower(cli, /* group_id */ 0, begun->operation_id);
 
-		if (*data->to == 0)
-			continue;
-		started.group_id = data->group_id;
-		started.operation_id = begun->operation_id;
-		if (volume_await_data(cli, &started, err) != 0)
-			return err->code;
-		printf("Promoted %s on %s.\n", data->name, data->to);
-	}
+	f.stack = cli->args[0];
+	for (size_t i = 0; f.group_id == 0 && i < begun->n_data; i++)
+		f.group_id = *begun->data[i]->to != 0 ? begun->data[i]->group_id : 0;
+	if (f.group_id != 0 && joint_follow_run(&f, err) != 0)
+		return err->code;
+	for (size_t i = 0; i < begun->n_data; i++)
+		if (*begun->data[i]->to != 0)
+			printf("Promoted %s on %s.\n", begun->data[i]->name, begun->data[i]->to);
 	fflush(stdout);
 	return 0;
 }

@@ -24,12 +24,6 @@
 
 enum { FILE_MAX_BYTES = 32768 };
 
-char *volume_format_time(int64_t time_ms, char out[32])
-{
-	snprintf(out, 32, "%s", utc_text(time_ms).text);
-	return out;
-}
-
 /* ---- targets ---- */
 
 /* Reads the option's file, if it is given, without a byte order mark, CRs or space at its end. */
@@ -133,7 +127,6 @@ static char *describe_kept_state(const Pb__BackupTarget *target)
 {
 	const Pb__KeptState *kept = target->kept;
 	const char *remark = "";
-	char time[32];
 
 	if (!target->spec->keeps_cluster)
 		return sw_strdup("not kept");
@@ -145,7 +138,7 @@ static char *describe_kept_state(const Pb__BackupTarget *target)
 		remark = " (incomplete)";
 	if (kept == NULL || kept->saved_ms == 0)
 		return sw_asprintf("not saved yet%s", remark);
-	return sw_asprintf("saved %s%s", volume_format_time(kept->saved_ms, time), remark);
+	return sw_asprintf("saved %s%s", utc_text(kept->saved_ms).text, remark);
 }
 
 int cmd_backup_target_ls(struct cli *cli, struct sw_error *err)
@@ -211,12 +204,11 @@ int cmd_volume_backup(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__VolumeStatusReply *s = NULL;
 	sw_automsg Pb__VolumeReply *started = NULL;
 	int rc = call_with_target(cli, METHOD_VolumeBackup, "to", &started, err);
-	char time[32];
 
 	for (size_t i = 0; rc == 0 && i < started->n_warnings; i++)
 		cli_warn("%s", started->warnings[i]);
 	while (rc == 0 && !cli_flag_is_on(cli, "detach") &&
-	       (rc = volume_poll(cli, started->group_id, &s, err)) == 0) {
+	       (rc = group_poll(cli->client, started->group_id, 0, &s, err)) == 0) {
 		Pb__BackupResult result;
 		const Pb__BackupResult *b = &result;
 		const Pb__GroupBackup *latest = s->group != NULL ? group_backup(s->group) : NULL;
@@ -241,7 +233,7 @@ int cmd_volume_backup(struct cli *cli, struct sw_error *err)
 				"damaged (swarmctl status): %s",
 				b->snapshot, b->target, s->damage);
 		printf("Snapshot %s in %s holds %s as of %s.\n", b->snapshot, b->target, name,
-		       volume_format_time(b->instant_ms, time));
+		       utc_text(b->instant_ms).text);
 		if (b->n_failed_commands > 0)
 			return sw_fail(err, SW_EPRECOND, "the backup is incomplete: %s",
 				       b->failed_commands[0]->error);
@@ -290,14 +282,13 @@ int cmd_volume_backups(struct cli *cli, struct sw_error *err)
 		sw_autofree char *volumes = join_members(s->members, s->n_members),
 				 *id = sw_strndup(s->id, 8), *origin = describe_origin(r, s);
 		const char *failure = snapshot_find_failed_command(s, r->member);
-		char time[32];
 
 		has_incomplete |= failure != NULL;
-		json_array_append_new(rows, json_pack("{ss, ss, ss, ss, ss, ss, ss}", "ID", id,
-						      "Time", volume_format_time(s->time_ms, time),
-						      "Target", r->target, "Kind", snapshot_kind(s),
-						      "Origin", origin, "Volumes", volumes,
-						      "Incomplete", failure ?: ""));
+		json_array_append_new(rows,
+				      json_pack("{ss, ss, ss, ss, ss, ss, ss}", "ID", id, "Time",
+						utc_text(s->time_ms).text, "Target", r->target,
+						"Kind", snapshot_kind(s), "Origin", origin,
+						"Volumes", volumes, "Incomplete", failure ?: ""));
 	}
 	if (rc == 0 && r->n_snapshots == 0)
 		names_suggest(cli);
@@ -358,7 +349,15 @@ static int make_table(const struct cli *cli, const Pb__VolumeBackupsReply *r,
 	if (volume_read_time_limit(cli, &wish.until_ms, err) != 0)
 		return err->code;
 	ret->list = list_for_table(r, !sw_is_empty(cli_option_value(cli, "as")));
-	return restore_table_make(ret->list, &wish, &ret->table, err);
+	if (restore_table_make(ret->list, &wish, &ret->table, err) != 0)
+		return err->code;
+	const char *node = cli_option_value(cli, "node") ?: r->sparing_node;
+	bool can_spare = *r->sparing_node != 0 && sw_streq(node, r->sparing_node);
+
+	for (size_t i = 0; !can_spare && i < ret->table.n_rows; i++)
+		if (ret->table.rows[i].action == ROW_STAYS)
+			ret->table.rows[i].action = ROW_EMPTIED;
+	return 0;
 }
 
 /* Returns true if a person should be asked. A script gets the chosen backup all the same. */
@@ -407,14 +406,15 @@ static bool warn_about_scope(const Pb__VolumeBackupsReply *r, const struct resto
 		cli_warn("the restore replaces %s, and so affects %s", group, r->others[i]);
 	for (size_t i = 0; i < t->n_rows; i++) {
 		sw_autofree char *name = member_display_name(t->rows[i].data.name);
-
-		if (t->rows[i].action != ROW_EMPTIED)
-			continue;
 		bool is_folder = *t->rows[i].data.name == '/';
 
-		cli_warn("the backup lacks %s, which will %s; its present data is kept", name,
-			 is_folder ? "have only the project's own files" : "be empty");
-		needs_consent = true;
+		if (t->rows[i].action == ROW_STAYS)
+			cli_warn("the backup lacks %s, which stays as it is now", name);
+		else if (t->rows[i].action == ROW_EMPTIED)
+			cli_warn("the backup lacks %s, which will %s; its present data is kept",
+				 name,
+				 is_folder ? "have only the project's own files" : "be empty");
+		needs_consent |= t->rows[i].action != ROW_RESTORED;
 	}
 	return needs_consent;
 }
@@ -443,16 +443,28 @@ static int review_table(struct cli *cli, const Pb__VolumeBackupsReply *r, struct
 		cli->args[0]);
 }
 
+static void name_members(const struct restore_table *t, Pb__VolumeRestoreRequest *r)
+{
+	for (size_t i = 0; i < t->n_rows; i++)
+		if (t->rows[i].action != ROW_STAYS)
+			msg_add_str(&r->agreed_members, &r->n_agreed_members, t->rows[i].data.name);
+	for (size_t i = 0; i < t->main->n_members; i++) {
+		const Pb__BackupItem item = snapshot_describe_member(t->main, t->main->members[i]);
+
+		msg_add(&r->items, &r->n_items, msg_clone(&item.base));
+	}
+}
+
 int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 {
-	Pb__VolumeRestoreRequest request = PB__VOLUME_RESTORE_REQUEST__INIT;
+	sw_automsg Pb__VolumeRestoreRequest *request =
+		msg_new(&pb__volume_restore_request__descriptor);
 	sw_automsg Pb__VolumeBackupsReply *backups = NULL;
 	sw_automsg Pb__VolumeReply *started = NULL;
 	sw_auto(project_choice) struct project_choice choice = {0};
 	int rc = volume_check_timeout(cli, err) ?: fetch_backups(cli, &backups, err)
 			 ?: make_table(cli, backups, &choice, err);
 	const Pb__BackupSnapshot *snapshot = choice.table.main;
-	char time[32];
 
 	if (rc != 0 || snapshot == NULL)
 		return rc;
@@ -461,30 +473,25 @@ int cmd_volume_restore(struct cli *cli, struct sw_error *err)
 		cli_warn("snapshot %.8s is dated in the future, so a clock is or was wrong; "
 			 "\"swarmctl volume backups %s\" lists the others",
 			 snapshot->id, cli->args[0]);
-	request.volume = cli->args[0];
-	request.target = backups->target;
-	request.checks_other_data = !cli_flag_is_on(cli, "yes");
-	request.snapshot = snapshot->id;
-	request.new_name = (char *)(cli_option_value(cli, "as") ?: "");
-	request.node = (char *)(cli_option_value(cli, "node") ?: "");
-	if (*request.new_name == 0) {
-		request.agreed_members =
-			backups->n_members > 0 ? backups->members : &backups->member;
-		request.n_agreed_members = backups->n_members ?: 1;
-		request.items = snapshot->items;
-		request.n_items = snapshot->n_items;
-	}
+	msg_set_str(&request->volume, cli->args[0]);
+	msg_set_str(&request->target, backups->target);
+	msg_set_str(&request->snapshot, snapshot->id);
+	msg_set_str(&request->new_name, cli_option_value(cli, "as") ?: "");
+	msg_set_str(&request->node, cli_option_value(cli, "node") ?: "");
+	request->snapshot_ms = snapshot->time_ms;
+	request->checks_other_data = !cli_flag_is_on(cli, "yes");
+	if (*request->new_name == 0)
+		name_members(&choice.table, request);
 	if ((rc = review_table(cli, backups, &choice.table, err)) != 0)
 		return rc;
 	if (volume_note_routes(cli, err) != 0)
 		return err->code;
-	if ((rc = cli_call_rpc(cli, METHOD_VolumeRestore, &request.base, &started, err)) != 0)
+	if ((rc = cli_call_rpc(cli, METHOD_VolumeRestore, &request->base, &started, err)) != 0)
 		return rc;
-	printf("Restoring snapshot %.8s, of %s", snapshot->id,
-	       volume_format_time(snapshot->time_ms, time));
+	printf("Restoring snapshot %.8s, of %s", snapshot->id, utc_text(snapshot->time_ms).text);
 	if (!sw_streq(snapshot->host, backups->origin))
 		printf(", from the cluster %s", snapshot->host);
-	printf(".%s\n", backups->n_members > 0 && *request.new_name == 0
+	printf(".%s\n", backups->n_members > 0 && *request->new_name == 0
 				? " The data that it replaces is kept."
 				: "");
 	fflush(stdout);

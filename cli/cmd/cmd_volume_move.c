@@ -1,35 +1,16 @@
 /* `volume move`, `volume promote` and `volume adopt`. */
-#include "base/assert.h"
-#include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/backup/project_calls.h"
-#include "cli/backup/restore_report.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/cmd/waits.h"
 #include "cli/deploy/wait_affected.h"
-#include "cli/output/progress_line.h"
 #include "cli/output/way_back.h"
 #include "proto/data/volume_group.h"
 #include "proto/msg.h"
 #include "proto/standby/sync_state.h"
 
 #include <stdio.h>
-
-static int poll_operation(struct cli *cli, uint64_t group_id, uint64_t operation_id,
-			  Pb__VolumeStatusReply **status, struct sw_error *err)
-{
-	struct client *client;
-
-	return cli_get_client(cli, &client, err)
-		       ?: group_poll(client, group_id, operation_id, status, err);
-}
-
-int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **status,
-		struct sw_error *err)
-{
-	return poll_operation(cli, group_id, 0, status, err);
-}
 
 /* ---- following an operation ---- */
 
@@ -38,42 +19,6 @@ int volume_check_timeout(struct cli *cli, struct sw_error *err)
 	uint64_t timeout_ms;
 
 	return cli_parse_timeout(cli, &timeout_ms, err);
-}
-
-static char *describe_phase(const Pb__VolumeStatusReply *s)
-{
-	switch (s->group->state) {
-	case PB__GROUP_STATE__GROUP_UNPACKING:
-		return sw_asprintf("reading the backup from %s",
-				   s->group->operation->backup_target);
-	case PB__GROUP_STATE__GROUP_COPYING:
-		return sw_asprintf("copying to %s", s->target);
-	case PB__GROUP_STATE__GROUP_CLOSING:
-		return sw_strdup(group_operation(s->group)->uses_disk
-					 ? "stopping the tasks"
-					 : "stopping the tasks, and copying the last changes");
-	default:
-		return sw_asprintf("starting on %s", s->target);
-	}
-}
-
-static bool is_resyncing(const Pb__VolumeGroup *g)
-{
-	return g->state == PB__GROUP_STATE__GROUP_COPYING && group_operation(g)->uses_disk &&
-	       group_sync(g)->standby_id == group_target_id(g) &&
-	       !group_standby_report(g)->is_in_sync;
-}
-
-static void show_progress(struct progress_line *line, const char *name,
-			  const Pb__VolumeStatusReply *s)
-{
-	sw_autofree char *phase = describe_phase(s);
-	sw_autofree char *percent = sw_asprintf("%u %%", group_standby_report(s->group)->percent);
-
-	if (is_resyncing(s->group))
-		progress_line_show(line, name, phase, percent);
-	else
-		progress_line_show_bytes(line, name, phase, s->n_bytes);
 }
 
 static void print_outcome(const char *name, const Pb__VolumeStatusReply *s)
@@ -94,56 +39,15 @@ static void print_outcome(const char *name, const Pb__VolumeStatusReply *s)
 		       : "");
 }
 
-static bool has_other_operation(const Pb__VolumeStatusReply *s, const Pb__VolumeReply *started)
+struct joint_follow volume_make_follower(struct cli *cli, uint64_t group_id, uint64_t operation_id)
 {
-	return s->group == NULL || s->group->n_members == 0 ||
-	       group_operation(s->group)->id != started->operation_id;
-}
-
-/* Shows the progress until the data is in place. *s is then the group's status. */
-static int await_data(struct cli *cli, const Pb__VolumeReply *started, Pb__VolumeStatusReply **s,
-		      struct sw_error *err)
-{
-	sw_auto(progress_line) struct progress_line progress = {cli_shared_flag(cli, "quiet")};
-	uint64_t timeout_ms = cli_waiting(cli)->timeout_ms, steady_since_ms = 0;
-
-	while (poll_operation(cli, started->group_id, started->operation_id, s, err) == 0) {
-		const Pb__VolumeGroup *g = (*s)->group;
-
-		if (*(*s)->last_event != 0)
-			return sw_fail(err, SW_EPRECOND, "nothing was changed: %s",
-				       (*s)->last_event);
-		if (has_other_operation(*s, started))
-			return sw_fail(err, SW_EPRECOND,
-				       "the work has ended early: \"swarmctl events --since 10m\" "
-				       "says why");
-		sw_autofree char *name = group_display_name(g);
-
-		if (g->state == PB__GROUP_STATE__GROUP_STEADY) {
-			steady_since_ms = steady_since_ms ?: sw_mono_ms();
-			if (*g->operation->error != 0)
-				return sw_fail(err, SW_EPRECOND, "%s %s unchanged on %s: %s", name,
-					       g->n_members > 1 ? "stay" : "stays", (*s)->primary,
-					       g->operation->error);
-			if (*g->problem != 0)
-				return sw_fail(err, SW_EPRECOND, "%s can't take over %s: %s",
-					       (*s)->primary, name, g->problem);
-			if (group_is_established(g))
-				return 0;
-			if (timeout_ms != 0 && sw_mono_ms() - steady_since_ms > timeout_ms)
-				return sw_fail(err, SW_ETIMEOUT, "%s has yet to take over %s",
-					       (*s)->primary, name);
-		}
-		show_progress(&progress, name, *s);
-	}
-	return err->code;
-}
-
-int volume_await_data(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)
-{
-	sw_automsg Pb__VolumeStatusReply *in_place = NULL;
-
-	return await_data(cli, started, &in_place, err);
+	return (struct joint_follow){
+		.client = cli->client,
+		.out = cli_reporter(cli),
+		.group_id = group_id,
+		.operation_id = operation_id,
+		.timeout_ms = cli_waiting(cli)->timeout_ms,
+	};
 }
 
 static int await_users(struct cli *cli, const Pb__VolumeGroup *g, struct sw_error *err)
@@ -166,32 +70,29 @@ static int await_outcome(struct cli *cli, const Pb__VolumeReply *started,
 	sw_automsg Pb__VolumeStatusReply *later = NULL;
 	sw_autofree char *name = group_display_name(in_place->group);
 
-	restore_report_own_paths(cli_reporter(cli), in_place);
 	cli_waiting(cli)->has_replaced_data = in_place->change != NULL;
 	if (await_users(cli, in_place->group, err) != 0)
 		return sw_wrap(err, "%s %s on %s", name,
 			       in_place->group->n_members > 1 ? "are" : "is", in_place->primary);
 	/* Only now is it known for how long the tasks were down. */
 	if (*in_place->waiting != 0 &&
-	    poll_operation(cli, started->group_id, started->operation_id, &later, err) != 0)
+	    group_poll(cli->client, started->group_id, started->operation_id, &later, err) != 0)
 		return err->code;
-	print_outcome(name,
-		      later == NULL || has_other_operation(later, started) ? in_place : later);
+	print_outcome(name, later != NULL && joint_follow_is_in(later->group, started->operation_id)
+				    ? later
+				    : in_place);
 	return 0;
 }
 
 int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started, struct sw_error *err)
 {
-	sw_automsg Pb__VolumeStatusReply *in_place = NULL;
-
 	if (cli_shared_flag(cli, "detach"))
 		return 0;
-	if (await_data(cli, started, &in_place, err) != 0)
-		return err->code;
-	SW_ASSERT(in_place != NULL);
-	int rc = await_outcome(cli, started, in_place, err);
+	sw_auto(joint_follow) struct joint_follow f =
+		volume_make_follower(cli, started->group_id, started->operation_id);
+	int rc = joint_follow_run(&f, err) ?: await_outcome(cli, started, f.status, err);
 
-	way_back_print(stderr, in_place->change);
+	way_back_print(stderr, joint_follow_change(&f));
 	return rc;
 }
 

@@ -1,5 +1,4 @@
 /* `volume take-over`. */
-#include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"
@@ -42,35 +41,20 @@ static int check_path(struct cli *cli, const Pb__VolumeCopy *c, struct sw_error 
 	return 0;
 }
 
-/* Once it has the files, the group may vanish into that of the tasks' other data. */
-static int look_at_copy(struct cli *cli, const char *path, uint64_t group_id, bool *ret_is_done,
-			struct sw_error *err)
-{
-	sw_automsg Pb__VolumeStatusReply *s = NULL;
-	int rc = volume_poll(cli, group_id, &s, err);
-
-	if (rc != 0)
-		return rc;
-	*ret_is_done = s->group == NULL || group_is_established(s->group);
-	if (!*ret_is_done && *s->group->problem != 0)
-		return sw_fail(err, SW_EPRECOND,
-			       "%s is unchanged, and its tasks wait while %s tries again: %s", path,
-			       s->primary, s->group->problem);
-	return 0;
-}
-
 int volume_await_copy(struct cli *cli, const char *original, uint64_t group_id,
 		      struct sw_error *err)
 {
-	uint64_t deadline_ms = sw_mono_ms() + COPY_TIMEOUT_MS;
-	bool is_done = false;
-	int rc = 0;
+	sw_auto(joint_follow) struct joint_follow f =
+		volume_make_follower(cli, group_id, /* operation_id */ 0);
 
-	while (rc == 0 && !is_done && sw_mono_ms() < deadline_ms)
-		rc = look_at_copy(cli, original, group_id, &is_done, err);
-	if (rc != 0 || is_done)
-		return rc;
-	return sw_fail(err, SW_ETIMEOUT, "the copy goes on (swarmctl status)");
+	f.has_switched = true;
+	f.timeout_ms = COPY_TIMEOUT_MS;
+	int rc = joint_follow_run(&f, err);
+
+	return rc == SW_EPRECOND
+		       ? sw_wrap(err, "%s is unchanged, and its tasks wait for another try",
+				 original)
+		       : rc;
 }
 
 /* One path of the command. */

@@ -1,6 +1,7 @@
 /** What the commands in cmd_volume_move.c and cmd_volume_backup.c share with others. */
 #pragma once
 
+#include "cli/backup/joint_follow.h"
 #include "cli/client/volume_usage.h"
 #include "cli/cmd/cmd.h"
 
@@ -12,12 +13,8 @@ int volume_note_routes(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 /** Shows the progress of a move, a promotion or a restore, and then waits for its services. */
 int volume_follow_operation(struct cli *cli, const Pb__VolumeReply *started,
 			    struct sw_error *err) SW_MUST_CHECK;
-/** Likewise, but returns as soon as the data is in place. */
-int volume_await_data(struct cli *cli, const Pb__VolumeReply *started,
-		      struct sw_error *err) SW_MUST_CHECK;
-/** Frees *status, waits briefly, and asks for the group. Waits for a new leader if necessary. */
-int volume_poll(struct cli *cli, uint64_t group_id, Pb__VolumeStatusReply **status,
-		struct sw_error *err) SW_MUST_CHECK;
+/** For joint_follow_run, with the command's connection, output and --timeout. */
+struct joint_follow volume_make_follower(struct cli *cli, uint64_t group_id, uint64_t operation_id);
 /** Waits until the group has its copy of `original`, which is a name for messages. */
 int volume_await_copy(struct cli *cli, const char *original, uint64_t group_id,
 		      struct sw_error *err) SW_MUST_CHECK;
@@ -34,8 +31,6 @@ int volume_move_all_from(struct cli *cli, const char *node, struct sw_error *err
  * if such a task could start somewhere without its files.
  */
 void node_judge_read_paths(struct cli *cli, const Pb__DataListReply *list);
-/** Formats a time as "2026-12-28 02:30:00 UTC". */
-char *volume_format_time(int64_t time_ms, char out[32]);
 /** Reads --at, and says what it means. Without that option, sets *ret_ms to INT64_MAX. */
 int volume_read_time_limit(const struct cli *cli, int64_t *ret_ms,
 			   struct sw_error *err) SW_MUST_CHECK;

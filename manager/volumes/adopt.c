@@ -236,8 +236,6 @@ static int check_name(const struct adoption *a, const char *name, struct sw_erro
 	const struct store *s = store_tx_get_store(a->tx);
 	const Pb__VolumeGroup *g = copies_find_group(a->tx, name);
 	sw_autofree char *shown = member_display_name(name), *kept = kept_name_of(a, name);
-	const Pb__VolumeCopy *kept_record = copies_find(a->tx, kept, a->target->id);
-	const Pb__VolumeGroup *kept_group = copies_find_group(a->tx, kept);
 	struct copy_iter it = {0};
 	size_t n_used = 0;
 
@@ -249,14 +247,8 @@ static int check_name(const struct adoption *a, const char *name, struct sw_erro
 			"tasks use different data as %s on several nodes: give each a volume of "
 			"its own",
 			shown);
-	if (has_kept(a, name) && kept_group != NULL &&
-	    volumes_check_is_steady(s, kept_group, err) != 0)
+	if (has_kept(a, name) && volumes_check_kept_is_free(a->tx, kept, a->target->id, err) != 0)
 		return err->code;
-	if (has_kept(a, name) && kept_record != NULL &&
-	    ((kept_group != NULL && kept_group->policy != NULL) ||
-	     copy_firmest_hold(a->tx, kept_record) != HOLD_NONE))
-		return sw_fail(err, SW_EPRECOND, "%s%s is in use by %s: remove that first", shown,
-			       a->kept_suffix, kept_record->last_user);
 	return g != NULL ? volumes_check_is_steady(s, g, err)
 				   ?: volumes_check_tasks_can_stop(a->tx, g, err)
 			 : 0;
@@ -293,15 +285,13 @@ static void describe_name(const struct adoption *a, const char *name, struct sw_
 	sw_buf_add_char(b, '\n');
 }
 
-/* Returns the entry of a project's history that has made the kept data, or NULL. */
-static const Pb__DataChange *find_maker(const struct adoption *a)
+/* Returns the entry that has made the kept data, or NULL. */
+static const Pb__DataChange *find_maker(const struct adoption *a, const char *name)
 {
-	sw_autofree char *kept = kept_name_of(a, a->name);
+	sw_autofree char *kept = kept_name_of(a, name);
 	const Pb__VolumeCopy *c = copies_find(a->tx, kept, a->target->id);
-	const Pb__DataChange *e =
-		c != NULL ? history_find_maker(store_tx_get_store(a->tx), c) : NULL;
 
-	return e != NULL && *e->project != 0 ? e : NULL;
+	return c != NULL ? history_find_maker(store_tx_get_store(a->tx), c) : NULL;
 }
 
 static char **list_pieces(const Pb__DataChange *e)
@@ -330,9 +320,11 @@ static void warn_of_other_instant(const struct adoption *a, Pb__VolumeReply *rep
 
 	if (g == NULL || !has_kept(a, a->name))
 		return;
-	const Pb__DataChange *maker = find_maker(a);
+	const Pb__DataChange *maker = find_maker(a, a->name);
 	bool has_joint_standby = *group_policy(g)->standby_project != 0;
 
+	if (maker != NULL && *maker->project == 0)
+		maker = NULL;
 	if (!has_joint_standby && maker == NULL)
 		return;
 	const char *project = has_joint_standby ? g->policy->standby_project : maker->project;
@@ -464,15 +456,20 @@ static Pb__VolumeGroup *form_group(const struct adoption *a, char *const *names)
 	return row_load(a->tx, members_unite(a->tx, &x));
 }
 
-/* Returns the kept data's name. If it was moved here, it has a group, which would miss it. */
-static char *release_kept(const struct adoption *a, const char *name)
+static void aim_at_kept(const struct adoption *a, Pb__VolumeGroup *g, Pb__GroupMember *m)
 {
-	char *kept = kept_name_of(a, name);
+	sw_autofree char *kept = kept_name_of(a, m->name);
 	const Pb__VolumeCopy *c = copies_find(a->tx, kept, a->target->id);
+	const Pb__DataChange *maker = find_maker(a, m->name);
+	uint64_t series = 0;
 
+	for (size_t i = 0; maker != NULL && i < maker->n_pieces; i++)
+		if (sw_streq(maker->pieces[i]->kept, kept))
+			series = maker->pieces[i]->series;
+	row_aim_member(a->tx, g, m, kept, series);
+	/* If the kept data was moved here, it has a group, which would miss it. */
 	if (c != NULL && c->group_id != 0)
 		store_tx_remove(a->tx, PB__KIND__KIND_VOLUME_COPY, c->id);
-	return kept;
 }
 
 static int begin(const struct adoption *a, char *const *names, Pb__VolumeReply *reply,
@@ -498,9 +495,9 @@ static int begin(const struct adoption *a, char *const *names, Pb__VolumeReply *
 	g->operation->is_adoption = true;
 	g->operation->displaced_ids = take_ptr(&home_ids);
 	g->operation->n_displaced_ids = n_homes;
-	for (char *const *name = names; *name != NULL; name++)
-		if (has_kept(a, *name))
-			msg_add(&g->operation->kept, &g->operation->n_kept, release_kept(a, *name));
+	for (size_t i = 0; i < g->n_members; i++)
+		if (sw_strv_has(names, g->members[i]->name) && has_kept(a, g->members[i]->name))
+			aim_at_kept(a, g, g->members[i]);
 	row_save(a->tx, g);
 	reply->group_id = g->id;
 	return 0;

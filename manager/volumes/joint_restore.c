@@ -9,8 +9,10 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/copies.h"
 #include "manager/data/migrations.h"
 #include "manager/store/held_stacks.h"
+#include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/reconcile.h"
 #include "proto/service_state.h"
@@ -308,6 +310,51 @@ const Pb__VolumeGroup *joint_restore_next_group(const struct store *s, const cha
 		if (group_is_restoring(g) || g->operation->undoes != 0)
 			return g;
 	return NULL;
+}
+
+/* What a project has merely sent to a node is no data. It is put aside like any other files. */
+static bool has_written_data(const struct store_tx *tx, const char *name)
+{
+	return copies_any_is_written(tx, name) || copies_find_group(tx, name) != NULL;
+}
+
+static int make_group(struct store_tx *tx, const struct arrival *a, struct sw_error *err)
+{
+	sw_auto(gathering) struct gathering used_with = {0};
+
+	if (!has_written_data(tx, a->name))
+		members_create_empty(tx, a->name, a->home_id);
+	else if (members_gather(tx, a->name, &used_with, err) == 0)
+		members_unite(tx, &used_with);
+	else
+		return err->code;
+	return 0;
+}
+
+/* All groups are made before any is loaded, since making one may merge two others. */
+int joint_restore_load_groups(struct store_tx *tx, const struct arrival *arrivals, size_t n,
+			      struct row_set *groups, struct sw_error *err)
+{
+	/* Data that exists comes first, or it would be united with the new data of its services. */
+	for (int pass = 0; pass < 2; pass++)
+		for (size_t i = 0; i < n; i++)
+			if (has_written_data(tx, arrivals[i].name) == (pass == 0) &&
+			    make_group(tx, &arrivals[i], err) != 0)
+				return err->code;
+	for (size_t i = 0; i < n; i++) {
+		sw_automsg Pb__VolumeGroup *g =
+			row_load(tx, copies_find_group(tx, arrivals[i].name)->id);
+
+		project_backup_withdraw(tx, g);
+		row_save(tx, g);
+	}
+	for (size_t i = 0; i < n; i++)
+		row_set_add(groups, tx, copies_find_group(tx, arrivals[i].name)->id);
+	if (groups->n > PROJECT_GROUPS_MAX)
+		return sw_fail(err, SW_ETOOBIG,
+			       "one command can bring back at most %d separate groups of volumes",
+			       PROJECT_GROUPS_MAX);
+	return 0;
 }
 
 void joint_restore_join(const struct row_set *groups)

@@ -6,6 +6,13 @@
 /** Returns a group of the project's restore or undo that is under way, or NULL after the last one. */
 const Pb__VolumeGroup *joint_restore_next_group(const struct store *s, const char *project,
 						struct store_iter *it);
+struct arrival {
+	const char *name; /* of the data that an operation is to bring */
+	uint64_t home_id; /* the node for its group, if nothing has been written under the name */
+};
+/** Adds the group of each to the set. Makes and merges groups as needed, and ends their backups. */
+int joint_restore_load_groups(struct store_tx *tx, const struct arrival *arrivals, size_t n,
+			      struct row_set *groups, struct sw_error *err) SW_MUST_CHECK;
 /** Makes one operation of those that the groups have begun, also after some were added. The caller saves the groups. */
 void joint_restore_join(const struct row_set *groups);
 /** Has the operation deploy a release before its switch. The arguments are as in AwaitedRelease. */

@@ -11,11 +11,11 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/volumes/joint_restore.h"
 #include "manager/volumes/left_out.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
-#include "manager/volumes/row_set.h"
 
 /* One group of the project. */
 struct piece {
@@ -412,26 +412,21 @@ static void describe(const struct promotion *p)
 
 static void begin(const struct promotion *p)
 {
-	sw_autofree uint64_t *ids = sw_new_n(uint64_t, p->groups.n);
+	sw_auto(row_set) struct row_set promoted = {0};
 	Pb__VolumeReply started = PB__VOLUME_REPLY__INIT;
-	size_t n = 0;
 
-	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++)
-		if (x->copy != NULL)
-			ids[n++] = x->g->id;
 	for (struct piece *x = p->pieces; x < end_of_pieces(p); x++) {
 		if (x->copy == NULL)
 			continue;
-		volumes_begin_operation(p->tx, x->g, PB__GROUP_STATE__GROUP_PROMOTING,
-					x->copy->node_id, &started);
-		Pb__GroupOperation *op = x->g->operation;
+		Pb__VolumeGroup *g = row_set_add(&promoted, p->tx, x->g->id);
 
-		op->id = p->reply->operation_id = p->reply->operation_id ?: op->id;
-		op->joint_ids = sw_memdup(ids, n * sizeof *ids);
-		op->n_joint_ids = n;
-		msg_set_str(&op->project, p->stack);
+		volumes_begin_operation(p->tx, g, PB__GROUP_STATE__GROUP_PROMOTING,
+					x->copy->node_id, &started);
+		msg_set_str(&g->operation->project, p->stack);
+		p->reply->operation_id = p->reply->operation_id ?: started.operation_id;
 	}
-	row_set_save(&p->groups, p->tx);
+	joint_restore_join(&promoted);
+	row_set_save(&promoted, p->tx);
 }
 
 int project_promote(struct store_tx *tx, const Pb__StackPromoteRequest *r,

@@ -1,6 +1,8 @@
 /*
  * Begins a project's restore. It names the pieces (restore_plan.c), gives each a group, and aims each
  * member at its snapshot and its series. joint_restore.c then takes all groups to the switch together.
+ * A volume's restore takes the same steps for one group, which is joined to none and names no project.
+ * So it locks nothing, and stops only the tasks that use the data (operation.c).
  *
  * Nothing is begun if a group is busy, has no node that could take it, or was backed up apart. Data that
  * stays, starts empty or is another project's too raises a doubt, which the request must have accepted.
@@ -12,7 +14,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/joint_restore.h"
-#include "manager/volumes/project_backup.h"
+#include "manager/volumes/left_out.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_plan.h"
@@ -113,15 +115,20 @@ static int cancel(struct restore *x, const char *stack, struct sw_error *err)
 
 /* ---- the groups ---- */
 
-/* What a project has merely sent to a node is no data. It is put aside like any other files. */
-static bool has_written_data(const struct store_tx *tx, const char *name)
+/* A volume that was removed by mistake belongs where the rest of its group still is. */
+static uint64_t find_former_home(const struct store *s, const char *name)
 {
-	struct copy_iter it = {0};
+	struct store_iter it = {0};
 
-	for (const Pb__VolumeCopy *c; (c = copies_next(tx, name, &it)) != NULL;)
-		if (!c->unchanged || c->group_id != 0)
-			return true;
-	return false;
+	for (const struct store_object *o;
+	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
+		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
+
+		for (size_t i = 0; g->n_members > 0 && i < g->n_discarded; i++)
+			if (sw_streq(g->discarded[i], name))
+				return g->primary_id;
+	}
+	return 0;
 }
 
 /* The services that will mount new data may have constraints, which its former node has met. */
@@ -130,61 +137,30 @@ static uint64_t choose_home(const struct restore *x, const struct restore_piece 
 {
 	const struct store *s = store_tx_get_store(x->tx);
 	const Pb__VolumeCopy *sent = copies_next(x->tx, piece->name, &(struct copy_iter){0});
+	uint64_t id = sent != NULL ? sent->node_id : find_former_home(s, piece->name);
 	const Pb__Node *former = NULL;
 
-	if (sent != NULL)
-		return sent->node_id;
-	if (*piece->item->node != 0 && row_find_node(s, piece->item->node, &former, NULL) == 0 &&
+	if (id == 0 && *piece->item->node != 0 &&
+	    row_find_node(s, piece->item->node, &former, NULL) == 0 &&
 	    row_node_is_ready(s, former->id))
 		return former->id;
-	return volumes_find_former_home(s, piece->name, runner_id);
+	return id ?: runner_id;
 }
 
-static int make_group(const struct restore *x, const struct restore_piece *piece,
-		      struct sw_error *err)
-{
-	sw_auto(gathering) struct gathering used_with = {0};
-	const Pb__Node *runner = NULL;
-	int rc = find_runner(x->tx, piece->snapshot, &runner, err);
-
-	if (rc != 0)
-		return rc;
-	if (!has_written_data(x->tx, piece->name)) {
-		members_create_empty(x->tx, piece->name, choose_home(x, piece, runner->id));
-		return 0;
-	}
-	if ((rc = members_gather(x->tx, piece->name, &used_with, err)) == 0)
-		members_unite(x->tx, &used_with);
-	return rc;
-}
-
-/* All groups are made before any is loaded, since making one may merge two others. */
 static int load_groups(struct restore *x, struct sw_error *err)
 {
-	const struct restore_plan *plan = &x->plan;
+	sw_autofree struct arrival *arrivals = sw_new_n(struct arrival, x->plan.n_pieces);
 
-	/* Data that exists comes first, or it would be united with the new data of its services. */
-	for (int pass = 0; pass < 2; pass++)
-		for (size_t i = 0; i < plan->n_pieces; i++) {
-			bool exists = has_written_data(x->tx, plan->pieces[i].name);
+	for (size_t i = 0; i < x->plan.n_pieces; i++) {
+		const struct restore_piece *piece = &x->plan.pieces[i];
+		const Pb__Node *runner = NULL;
+		int rc = find_runner(x->tx, piece->snapshot, &runner, err);
 
-			if (exists == (pass == 0) && make_group(x, &plan->pieces[i], err) != 0)
-				return err->code;
-		}
-	for (size_t i = 0; i < plan->n_pieces; i++) {
-		sw_automsg Pb__VolumeGroup *g =
-			row_load(x->tx, copies_find_group(x->tx, plan->pieces[i].name)->id);
-
-		project_backup_withdraw(x->tx, g);
-		row_save(x->tx, g);
+		if (rc != 0)
+			return rc;
+		arrivals[i] = (struct arrival){piece->name, choose_home(x, piece, runner->id)};
 	}
-	for (size_t i = 0; i < plan->n_pieces; i++)
-		row_set_add(&x->groups, x->tx, copies_find_group(x->tx, plan->pieces[i].name)->id);
-	if (x->groups.n > PROJECT_GROUPS_MAX)
-		return sw_fail(err, SW_ETOOBIG,
-			       "a restore can bring back at most %d separate groups of volumes",
-			       PROJECT_GROUPS_MAX);
-	return 0;
+	return joint_restore_load_groups(x->tx, arrivals, x->plan.n_pieces, &x->groups, err);
 }
 
 /* ---- what else changes ---- */
@@ -293,15 +269,6 @@ static int find_snapshot(const struct restore *x, const Pb__VolumeGroup *g,
 	return 0;
 }
 
-/* A member can stay only where it is, and a restore gives up a synchronous standby's disk. */
-static bool can_spare(const struct restore *x, const Pb__VolumeGroup *g)
-{
-	const struct store *s = store_tx_get_store(x->tx);
-
-	return g->sync == NULL && g->operation->target_id == g->primary_id &&
-	       row_primary_can_serve(s, g);
-}
-
 static void start_empty(const struct restore *x, Pb__GroupMember *m)
 {
 	sw_autofree char *name = display_name_of(x->tx, m->name);
@@ -312,19 +279,20 @@ static void start_empty(const struct restore *x, Pb__GroupMember *m)
 	msg_add_str(&x->reply->emptied, &x->reply->n_emptied, m->name);
 }
 
-static void aim_unsaved_member(const struct restore *x, const Pb__VolumeGroup *g,
-			       Pb__GroupMember *m, const struct restore_piece *piece)
+static void aim_unsaved_member(const struct restore *x, Pb__VolumeGroup *g, Pb__GroupMember *m,
+			       const struct restore_piece *piece)
 {
 	bool returns_to_sent_files = piece != NULL && *m->name == '/';
 
-	m->is_spared = piece == NULL && can_spare(x, g);
+	m->is_spared = piece == NULL && restore_scope_can_spare(store_tx_get_store(x->tx), g,
+								g->operation->target_id);
 	if (m->is_spared) {
 		doubt_data_that_stays(x, m->name);
 		return;
 	}
 	if (!returns_to_sent_files)
 		start_empty(x, m);
-	m->restored_series = row_new_token(x->tx, m->lineage);
+	row_aim_member(x->tx, g, m, /* source */ NULL, /* series */ 0);
 }
 
 /* Returns whether the member gets back what the snapshot has under its own name. */
@@ -336,21 +304,16 @@ static bool aim_member(const struct restore *x, Pb__VolumeGroup *g, Pb__GroupMem
 		aim_unsaved_member(x, g, m, piece);
 		return false;
 	}
-	msg_set_str(&m->restored_from, piece->item->name);
-	m->restored_series = piece->item->series;
+	row_aim_member(x->tx, g, m, piece->item->name, piece->item->series);
 	if (piece->awaits_service && m->awaited_by == NULL)
 		m->awaited_by = msg_clone_of(Pb__BackupItem, piece->item);
 	describe_piece(x, piece, g, m);
 	return sw_streq(m->name, piece->item->name);
 }
 
-static void await_release_of(Pb__GroupOperation *op, const Pb__BackupSnapshot *s)
-{
-	joint_restore_await_release(op, /* generation */ 0,
-				    s->point != NULL ? s->point->release : "", s->target);
-}
-
-static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_error *err)
+/* `node` is the one that the operator has named, or "". */
+static int begin_group(const struct restore *x, Pb__VolumeGroup *g, const char *node,
+		       struct sw_error *err)
 {
 	const Pb__BackupSnapshot *snapshot = NULL;
 	const Pb__Node *runner = NULL;
@@ -371,19 +334,12 @@ static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_er
 		return rc;
 	if (g->members[0]->origin == PB__ORIGIN__ORIGIN_NONE)
 		msg_set_str(&g->arch, "");
-	if (volumes_choose_restore_node(x->tx, g, "", &target_id, err) != 0)
+	if (volumes_choose_restore_node(x->tx, g, node, &target_id, err) != 0)
 		return sw_wrap(err, "can't restore %.200s", name);
 	volumes_begin_operation(x->tx, g, PB__GROUP_STATE__GROUP_UNPACKING, target_id, &begun);
 	g->operation->unpacker_id = runner->id;
 	msg_set_str(&g->operation->backup_target, snapshot->target);
 	msg_set_str(&g->operation->snapshot, snapshot->id);
-	msg_set_str(&g->operation->project, x->plan.stack);
-	const Pb__ProjectPoint *point = x->request->sources[0]->snapshot->point;
-
-	if (point != NULL)
-		joint_restore_bring_migrations(g->operation, point->migrated);
-	if (x->request->brings_release && x->reply->is_deployed)
-		await_release_of(g->operation, x->request->sources[0]->snapshot);
 	for (size_t i = 0; i < g->n_members; i++)
 		keeps_names &= aim_member(x, g, g->members[i]);
 	g->operation->snapshot_ms = keeps_names ? snapshot->time_ms : 0;
@@ -392,6 +348,18 @@ static int begin_group(const struct restore *x, Pb__VolumeGroup *g, struct sw_er
 
 static void join_groups(const struct restore *x)
 {
+	const Pb__BackupSnapshot *s = x->request->sources[0]->snapshot;
+
+	for (size_t i = 0; i < x->groups.n; i++) {
+		Pb__GroupOperation *op = x->groups.items[i]->operation;
+
+		msg_set_str(&op->project, x->plan.stack);
+		joint_restore_bring_migrations(op, s->point != NULL ? s->point->migrated : NULL);
+		if (x->request->brings_release && x->reply->is_deployed)
+			joint_restore_await_release(op, /* generation */ 0,
+						    s->point != NULL ? s->point->release : "",
+						    s->target);
+	}
 	joint_restore_join(&x->groups);
 	x->reply->group_id = x->groups.items[0]->id;
 	x->reply->operation_id = x->groups.items[0]->operation->id;
@@ -416,7 +384,7 @@ int project_restore_begin(struct store_tx *tx, const Pb__StackRestoreRequest *r,
 
 	rc = restore_plan_make(tx, r, &x.plan, reply, err) ?: load_groups(&x, err);
 	for (size_t i = 0; rc == 0 && i < x.groups.n; i++)
-		rc = begin_group(&x, x.groups.items[i], err);
+		rc = begin_group(&x, x.groups.items[i], "", err);
 	if (rc != 0)
 		return rc;
 	doubt_other_groups(&x, present);
@@ -438,4 +406,59 @@ int project_restore_request(struct store_tx *tx, const Pb__StackRestoreRequest *
 
 	store_tx_free(draft);
 	return rc;
+}
+
+/* ---- one volume ---- */
+
+/* The group may have changed since the operator was told what the restore replaces. */
+static int check_members_are_agreed(const Pb__VolumeRestoreRequest *r, const Pb__VolumeGroup *g,
+				    struct sw_error *err)
+{
+	for (size_t i = 0; r->n_agreed_members > 0 && g->n_members > 1 && i < g->n_members; i++) {
+		sw_autofree char *name = member_display_name(g->members[i]->name);
+
+		if (!g->members[i]->is_spared && !restore_plan_is_agreed(r, g->members[i]->name))
+			return sw_fail(err, SW_EPRECOND,
+				       "the restore would now replace %.200s too: run it again",
+				       name);
+	}
+	return 0;
+}
+
+/* If the primary is gone, so is its other data, and the restore is the way out. */
+static int check_nothing_is_left(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				 struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(tx);
+	uint64_t target_id = g->operation->target_id;
+	sw_autofree char *left_out = left_out_of_group(tx, g);
+
+	if (target_id == g->primary_id || left_out == NULL || !row_node_is_ready(s, g->primary_id))
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "on %s, the tasks would start without %.300s, which stays on %s: to restore "
+		       "all the same, pass --yes",
+		       row_node_name(s, target_id), left_out, row_node_name(s, g->primary_id));
+}
+
+int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__VolumeReply *reply,
+		    struct sw_error *err)
+{
+	static const Pb__StackRestoreRequest no_options = PB__STACK_RESTORE_REQUEST__INIT;
+	/* The client has asked about the doubts, from what restore_scope_describe has told it. */
+	sw_automsg Pb__StackRestoreReply *unread = msg_new(&pb__stack_restore_reply__descriptor);
+	sw_auto(restore) struct restore x = {tx, &no_options, unread};
+
+	if (restore_plan_make_for_volume(tx, r, &x.plan, err) != 0 || load_groups(&x, err) != 0)
+		return err->code;
+	SW_ASSERT(x.groups.n == 1);
+	Pb__VolumeGroup *g = x.groups.items[0];
+
+	if (begin_group(&x, g, r->node, err) != 0 || check_members_are_agreed(r, g, err) != 0 ||
+	    (r->checks_other_data && check_nothing_is_left(tx, g, err) != 0))
+		return err->code;
+	row_save(tx, g);
+	reply->group_id = g->id;
+	reply->operation_id = g->operation->id;
+	return 0;
 }

@@ -13,7 +13,6 @@
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/joint_restore.h"
-#include "manager/volumes/project_backup.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
 #include "proto/data/held_data.h"
@@ -198,23 +197,6 @@ static int find_kept(const struct put_back *p, struct returning *x, struct sw_er
 
 /* ---- checks ---- */
 
-static int check_kept_is_free(const struct put_back *p, const struct returning *x,
-			      struct sw_error *err)
-{
-	const Pb__VolumeCopy *record = copies_find(p->tx, x->kept, x->piece->node_id);
-	const Pb__VolumeGroup *g = copies_find_group(p->tx, x->kept);
-	sw_autofree char *shown = member_display_name(x->kept);
-
-	if (g != NULL && volumes_check_is_steady(p->store, g, err) != 0)
-		return err->code;
-	if (record == NULL)
-		return 0;
-	if (copy_firmest_hold(p->tx, record) != HOLD_NONE || (g != NULL && g->policy != NULL))
-		return sw_fail(err, SW_EPRECOND, "%.200s is in use by %s: remove that first", shown,
-			       record->last_user);
-	return 0;
-}
-
 /* The earlier release mounts a carry's original again. Without a backup, nothing else has its files. */
 static int check_source_is_there(const struct put_back *p, const struct returning *x,
 				 struct sw_error *err)
@@ -241,50 +223,11 @@ static int check_piece(const struct put_back *p, struct returning *x, struct sw_
 {
 	if (find_kept(p, x, err) != 0 || check_source_is_there(p, x, err) != 0)
 		return err->code;
-	return x->kept != NULL ? check_kept_is_free(p, x, err) : 0;
+	return x->kept != NULL ? volumes_check_kept_is_free(p->tx, x->kept, x->piece->node_id, err)
+			       : 0;
 }
 
 /* ---- the groups ---- */
-
-static int make_group(const struct put_back *p, const struct returning *x, struct sw_error *err)
-{
-	sw_auto(gathering) struct gathering used_with = {0};
-
-	if (!copies_any_is_written(p->tx, x->piece->name)) {
-		members_create_empty(p->tx, x->piece->name, x->piece->node_id);
-		return 0;
-	}
-	if (members_gather(p->tx, x->piece->name, &used_with, err) != 0)
-		return err->code;
-	members_unite(p->tx, &used_with);
-	return 0;
-}
-
-/* All groups are made before any is loaded, since making one may merge two others. */
-static int load_groups(const struct put_back *p, struct row_set *groups, struct sw_error *err)
-{
-	/* Data that exists comes first, or it would be united with the new data of its services. */
-	for (int pass = 0; pass < 2; pass++)
-		for (const struct returning *x = p->items; x < end_of_items(p); x++) {
-			bool exists = copies_any_is_written(p->tx, x->piece->name);
-
-			if (!x->is_needless && exists == (pass == 0) && make_group(p, x, err) != 0)
-				return err->code;
-		}
-	for (const struct returning *x = p->items; x < end_of_items(p); x++) {
-		if (x->is_needless)
-			continue;
-		sw_automsg Pb__VolumeGroup *g =
-			row_load(p->tx, copies_find_group(p->tx, x->piece->name)->id);
-
-		project_backup_withdraw(p->tx, g);
-		row_save(p->tx, g);
-	}
-	for (const struct returning *x = p->items; x < end_of_items(p); x++)
-		if (!x->is_needless)
-			row_set_add(groups, p->tx, copies_find_group(p->tx, x->piece->name)->id);
-	return 0;
-}
 
 static const struct returning *find_item(const struct put_back *p, const char *name)
 {
@@ -337,12 +280,8 @@ static void aim_member(const struct put_back *p, Pb__VolumeGroup *g, Pb__GroupMe
 	Pb__GroupOperation *op = g->operation;
 	Pb__UndoneData *row = msg_new(&pb__undone_data__descriptor);
 
-	m->restored_series = x->piece->series;
+	row_aim_member(p->tx, g, m, x->kept, x->piece->series);
 	claims_set_forgotten(p->tx, op->target_id, m->name, false);
-	if (x->kept != NULL)
-		msg_add_str(&op->kept, &op->n_kept, x->kept);
-	else
-		msg_add_str(&op->emptied, &op->n_emptied, m->name);
 	msg_set_str(&row->name, m->name);
 	row->action =
 		x->kept != NULL ? PB__UNDO_ACTION__UNDO_PUTS_BACK : PB__UNDO_ACTION__UNDO_EMPTIES;
@@ -410,16 +349,16 @@ static struct put_back make_put_back(struct store_tx *tx, const Pb__DataChange *
 static int begin_groups(const struct put_back *p, struct row_set *groups, Pb__StackUndoReply *reply,
 			struct sw_error *err)
 {
-	size_t n_begun = groups->n;
+	sw_autofree struct arrival *arrivals = sw_new_n(struct arrival, p->entry->n_pieces + 1);
+	size_t n_begun = groups->n, n = 0;
 
-	if (load_groups(p, groups, err) != 0)
+	for (const struct returning *x = p->items; x < end_of_items(p); x++)
+		if (!x->is_needless)
+			arrivals[n++] = (struct arrival){x->piece->name, x->piece->node_id};
+	if (joint_restore_load_groups(p->tx, arrivals, n, groups, err) != 0)
 		return err->code;
 	if (groups->n == 0)
 		return sw_fail(err, SW_EPRECOND, "it has replaced nothing, and its data is gone");
-	if (groups->n > PROJECT_GROUPS_MAX)
-		return sw_fail(err, SW_ETOOBIG,
-			       "an undo can bring back at most %d separate groups of volumes",
-			       PROJECT_GROUPS_MAX);
 	for (size_t i = n_begun; i < groups->n; i++)
 		if (begin_group(p, groups->items[i], reply, err) != 0)
 			return err->code;

@@ -18,9 +18,8 @@
 
 enum { DISCARDED_MAX = 64, BACKUP_RETRY_MS = 10 * 60 * 1000 };
 
-/* Returns the volume's group in *ret, for row_save. The group is made if there is none yet. */
-static int load_group(struct store_tx *tx, const char *volume, Pb__VolumeGroup **ret,
-		      struct sw_error *err)
+int volumes_load_group(struct store_tx *tx, const char *volume, Pb__VolumeGroup **ret,
+		       struct sw_error *err)
 {
 	sw_autofree char *name = member_parse_name(volume);
 	sw_auto(gathering) struct gathering x = {0};
@@ -78,6 +77,23 @@ int volumes_check_tasks_can_stop(const struct store_tx *tx, const Pb__VolumeGrou
 								 : s->spec->name,
 					spec->container->mounts[i]->source);
 	}
+	return 0;
+}
+
+int volumes_check_kept_is_free(const struct store_tx *tx, const char *kept, uint64_t node_id,
+			       struct sw_error *err)
+{
+	const Pb__VolumeCopy *record = copies_find(tx, kept, node_id);
+	const Pb__VolumeGroup *g = copies_find_group(tx, kept);
+	sw_autofree char *shown = member_display_name(kept);
+
+	if (g != NULL && volumes_check_is_steady(store_tx_get_store(tx), g, err) != 0)
+		return err->code;
+	if (record == NULL)
+		return 0;
+	if (copy_firmest_hold(tx, record) != HOLD_NONE || (g != NULL && g->policy != NULL))
+		return sw_fail(err, SW_EPRECOND, "%.200s is in use by %s: remove that first", shown,
+			       record->last_user);
 	return 0;
 }
 
@@ -208,7 +224,7 @@ int volumes_move(struct store_tx *tx, const struct sched *sched, const Pb__Volum
 	const struct store *s = store_tx_get_store(tx);
 	sw_automsg Pb__VolumeGroup *g = NULL;
 	uint64_t target_id = 0;
-	int rc = load_group(tx, r->volume, &g, err);
+	int rc = volumes_load_group(tx, r->volume, &g, err);
 
 	if (g == NULL)
 		return rc;
@@ -374,7 +390,7 @@ int volumes_promote(struct store_tx *tx, const struct sched *sched,
 	sw_automsg Pb__VolumeGroup *g = NULL;
 	const Pb__GroupMirror *m = NULL;
 	Pb__GroupMirror half;
-	int rc = load_group(tx, r->volume, &g, err);
+	int rc = volumes_load_group(tx, r->volume, &g, err);
 
 	if (g == NULL || (rc = volumes_check_is_steady(s, g, err)) != 0)
 		return rc;
@@ -574,7 +590,7 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 	const Pb__BackupTarget *target = NULL;
 	sw_autofree char *left_out = NULL;
 	int rc = volumes_find_target(tx, r->volume, r->target, &target, err)
-			 ?: load_group(tx, r->volume, &g, err);
+			 ?: volumes_load_group(tx, r->volume, &g, err);
 
 	if (g == NULL || (rc = volumes_check_is_steady(store_tx_get_store(tx), g, err)) != 0)
 		return rc;
@@ -593,77 +609,6 @@ int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__V
 
 /* ---- restores ---- */
 
-uint64_t volumes_find_former_home(const struct store *s, const char *name, uint64_t default_id)
-{
-	struct store_iter it = {0};
-
-	for (const struct store_object *o;
-	     (o = store_next(s, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;) {
-		const Pb__VolumeGroup *g = (const Pb__VolumeGroup *)o;
-
-		for (size_t i = 0; g->n_members > 0 && i < g->n_discarded; i++)
-			if (sw_streq(g->discarded[i], name))
-				return g->primary_id;
-	}
-	return default_id;
-}
-
-/* The group may have grown since the operator was told what the restore replaces. */
-static int check_members_are_agreed(const Pb__VolumeRestoreRequest *r, const Pb__VolumeGroup *g,
-				    struct sw_error *err)
-{
-	for (size_t i = 0; r->n_agreed_members > 0 && g->n_members > 1 && i < g->n_members; i++) {
-		sw_autofree char *name = member_display_name(g->members[i]->name);
-		bool is_agreed = false;
-
-		for (size_t k = 0; k < r->n_agreed_members; k++)
-			is_agreed |= sw_streq(r->agreed_members[k], g->members[i]->name);
-		if (!is_agreed)
-			return sw_fail(err, SW_EPRECOND,
-				       "the restore would now replace %.200s too: run it again",
-				       name);
-	}
-	return 0;
-}
-
-/* If the primary is gone, so is its other data, and the restore is the way out. */
-static int check_nothing_is_left(const struct store_tx *tx, const Pb__VolumeGroup *g,
-				 uint64_t target_id, struct sw_error *err)
-{
-	const struct store *s = store_tx_get_store(tx);
-	sw_autofree char *left_out = left_out_of_group(tx, g);
-
-	if (left_out == NULL || !row_node_is_ready(s, g->primary_id))
-		return 0;
-	return sw_fail(err, SW_EPRECOND,
-		       "on %s, the tasks would start without %.300s, which stays on %s: to restore "
-		       "all the same, pass --yes",
-		       row_node_name(s, target_id), left_out, row_node_name(s, g->primary_id));
-}
-
-static int load_group_to_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r,
-				 uint64_t runner_id, Pb__VolumeGroup **ret, struct sw_error *err)
-{
-	const char *volume = *r->new_name != 0 ? r->new_name : r->volume;
-	sw_autofree char *name = member_parse_name(volume),
-			 *old_name = member_parse_name(r->volume);
-	bool exists = copies_next(tx, name, &(struct copy_iter){0}) != NULL;
-
-	if (exists && *r->new_name != 0)
-		return sw_fail(err, SW_EEXIST, "%s already exists: choose another name", volume);
-	if (exists)
-		return load_group(tx, volume, ret, err);
-	if (!member_name_is_valid(name) || !member_name_is_valid(old_name))
-		return sw_fail(err, SW_EINVAL,
-			       "\"%.100s\": expected a volume's name, or STACK:./PATH", volume);
-	*ret = row_load(tx, members_create_empty(tx, name,
-						 volumes_find_former_home(store_tx_get_store(tx),
-									  name, runner_id)));
-	msg_set_str(&(*ret)->members[0]->restored_from, old_name);
-	msg_set_str(&(*ret)->arch, "");
-	return 0;
-}
-
 int volumes_choose_restore_node(const struct store_tx *tx, const Pb__VolumeGroup *g,
 				const char *ref, uint64_t *ret_id, struct sw_error *err)
 {
@@ -671,53 +616,6 @@ int volumes_choose_restore_node(const struct store_tx *tx, const Pb__VolumeGroup
 	    pick_node(tx, NULL, g, sw_id_format(g->primary_id).text, ret_id, NULL) == 0)
 		return 0;
 	return pick_node(tx, NULL, g, ref, ret_id, err);
-}
-
-/* The data goes on in the series of its snapshot, as after a project's restore. */
-static void continue_series(const Pb__VolumeRestoreRequest *r, Pb__VolumeGroup *g)
-{
-	for (size_t i = 0; i < g->n_members; i++) {
-		Pb__GroupMember *m = g->members[i];
-
-		for (size_t k = 0; k < r->n_items; k++)
-			if (sw_streq(r->items[k]->name, m->name))
-				m->restored_series = r->items[k]->series;
-	}
-}
-
-int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__VolumeReply *reply,
-		    struct sw_error *err)
-{
-	const struct store *s = store_tx_get_store(tx);
-	sw_automsg Pb__VolumeGroup *g = NULL;
-	const Pb__BackupTarget *target = NULL;
-	const Pb__Node *runner = NULL;
-	uint64_t target_id = 0;
-	int rc;
-
-	if (strlen(r->snapshot) != 64 || strspn(r->snapshot, "0123456789abcdef") != 64)
-		return sw_fail(err, SW_EINVAL, "expected the full ID of a snapshot");
-	rc = volumes_find_target(tx, r->volume, r->target, &target, err)
-		     ?: volumes_find_runner(s, target->spec, &runner, err)
-		     ?: load_group_to_restore(tx, r, runner->id, &g, err);
-	if (g == NULL || (rc = volumes_check_is_steady(s, g, err)
-				       ?: volumes_check_tasks_can_stop(tx, g, err)) != 0)
-		return rc;
-	if ((rc = check_members_are_agreed(r, g, err)) != 0)
-		return rc;
-	if (volumes_choose_restore_node(tx, g, r->node, &target_id, err) != 0)
-		return sw_wrap(err, "can't restore %s", r->volume);
-	if (r->checks_other_data && target_id != g->primary_id &&
-	    (rc = check_nothing_is_left(tx, g, target_id, err)) != 0)
-		return rc;
-	volumes_begin_operation(tx, g, PB__GROUP_STATE__GROUP_UNPACKING, target_id, reply);
-	g->operation->unpacker_id = runner->id;
-	msg_set_str(&g->operation->backup_target, target->spec->name);
-	msg_set_str(&g->operation->snapshot, r->snapshot);
-	continue_series(r, g);
-	row_save(tx, g);
-	reply->group_id = g->id;
-	return 0;
 }
 
 static int check_is_not_being_put_back(const struct store_tx *tx, const char *name,

@@ -17,6 +17,7 @@ int volumes_adopt(struct store_tx *tx, const struct sched *sched, const Pb__Volu
 		  Pb__VolumeReply *reply, struct sw_error *err) SW_MUST_CHECK;
 int volumes_back_up(struct store_tx *tx, const Pb__VolumeBackupRequest *r, Pb__VolumeReply *reply,
 		    struct sw_error *err) SW_MUST_CHECK;
+/** A project's restore of one group (project_restore.c). */
 int volumes_restore(struct store_tx *tx, const Pb__VolumeRestoreRequest *r, Pb__VolumeReply *reply,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Has the mirrors of a volume deleted. Call it before removing the volume's VolumeCopy. */
@@ -42,13 +43,16 @@ void volumes_start_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *t
 void volumes_end_backup(struct store_tx *tx, Pb__VolumeGroup *g, const char *error);
 
 /* Steps that the requests above share. */
+/** Returns the volume's group in *ret, for row_save. The group is made if there is none yet. */
+int volumes_load_group(struct store_tx *tx, const char *volume, Pb__VolumeGroup **ret,
+		       struct sw_error *err) SW_MUST_CHECK;
 int volumes_check_is_steady(const struct store *s, const Pb__VolumeGroup *g,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Checks that no container would keep using the data, or keep a member of another group here. */
 int volumes_check_tasks_can_stop(const struct store_tx *tx, const Pb__VolumeGroup *g,
 				 struct sw_error *err) SW_MUST_CHECK;
-/** A volume that was removed by mistake belongs where the rest of its group still is. */
-uint64_t volumes_find_former_home(const struct store *s, const char *name, uint64_t default_id);
+int volumes_check_kept_is_free(const struct store_tx *tx, const char *kept, uint64_t node_id,
+			       struct sw_error *err) SW_MUST_CHECK;
 /** Chooses the node `ref` or, if that is empty, the primary if it is fit, and otherwise the best. */
 int volumes_choose_restore_node(const struct store_tx *tx, const Pb__VolumeGroup *g,
 				const char *ref, uint64_t *ret_id,

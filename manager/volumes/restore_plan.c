@@ -2,8 +2,10 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "manager/data/copies.h"
 #include "manager/volumes/awaited.h"
 #include "manager/volumes/project_data.h"
+#include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
 #include "proto/backup/backup_snapshot.h"
 #include "proto/data/project_mount.h"
@@ -48,23 +50,35 @@ static void rename_piece(struct restore_piece *piece, char *owned_name)
 
 /* ---- reading the request ---- */
 
+static int check_snapshot_id(const char *id, struct sw_error *err)
+{
+	if (strlen(id) != SNAPSHOT_ID_LEN || id[strspn(id, "0123456789abcdef")] != 0)
+		return sw_fail(err, SW_EINVAL, "expected the full ID of a snapshot");
+	return 0;
+}
+
+/* `member` is what the snapshot calls the data. */
+static struct restore_piece *append_piece(struct restore_plan *plan, const Pb__BackupSnapshot *s,
+					  const char *member, const char *name)
+{
+	const Pb__BackupItem item = snapshot_describe_member(s, member);
+
+	sw_grow(plan->pieces, plan->cap_pieces, plan->n_pieces + 1);
+	plan->pieces[plan->n_pieces] =
+		(struct restore_piece){s, msg_clone(&item.base), sw_strdup(name)};
+	return &plan->pieces[plan->n_pieces++];
+}
+
 static int add_piece(struct restore_plan *plan, const Pb__BackupSnapshot *s, const char *member,
 		     struct sw_error *err)
 {
-	const Pb__BackupItem *item = snapshot_find_item(s, member);
-
 	if (!member_name_is_valid(member) || !snapshot_has(s, member))
 		return sw_fail(err, SW_EINVAL, "snapshot %.8s has no data \"%.100s\"", s->id,
 			       member);
 	if (plan->n_pieces == PIECES_MAX)
 		return sw_fail(err, SW_ETOOBIG, "a restore can bring back at most %d volumes",
 			       PIECES_MAX);
-	sw_grow(plan->pieces, plan->cap_pieces, plan->n_pieces + 1);
-	struct restore_piece *piece = &plan->pieces[plan->n_pieces++];
-
-	*piece = (struct restore_piece){s, .name = sw_strdup(member)};
-	piece->item = item != NULL ? msg_clone(&item->base) : msg_new(&pb__backup_item__descriptor);
-	msg_set_str(&piece->item->name, member);
+	append_piece(plan, s, member, member);
 	return 0;
 }
 
@@ -92,10 +106,10 @@ static int read_sources(const struct planner *p, struct sw_error *err)
 {
 	for (size_t i = 0; i < p->request->n_sources; i++) {
 		const Pb__RestoreSource *source = p->request->sources[i];
-		const char *id = source->snapshot != NULL ? source->snapshot->id : "";
 
-		if (strlen(id) != SNAPSHOT_ID_LEN || id[strspn(id, "0123456789abcdef")] != 0)
-			return sw_fail(err, SW_EINVAL, "expected the full ID of a snapshot");
+		if (check_snapshot_id(source->snapshot != NULL ? source->snapshot->id : "", err) !=
+		    0)
+			return err->code;
 		for (size_t k = 0; k < source->n_members; k++)
 			if (add_piece(p->plan, source->snapshot, source->members[k], err) != 0)
 				return err->code;
@@ -302,6 +316,70 @@ int restore_plan_make(const struct store_tx *tx, const Pb__StackRestoreRequest *
 	return check_names(ret, err);
 }
 
+/* ---- one volume ---- */
+
+bool restore_plan_is_agreed(const Pb__VolumeRestoreRequest *r, const char *member)
+{
+	for (size_t i = 0; i < r->n_agreed_members; i++)
+		if (sw_streq(r->agreed_members[i], member))
+			return true;
+	return false;
+}
+
+static Pb__BackupSnapshot *describe_snapshot(const Pb__VolumeRestoreRequest *r, const char *target)
+{
+	Pb__BackupSnapshot *s = msg_new(&pb__backup_snapshot__descriptor);
+
+	msg_set_str(&s->id, r->snapshot);
+	msg_set_str(&s->target, target);
+	s->time_ms = r->snapshot_ms;
+	for (size_t i = 0; i < r->n_items; i++) {
+		msg_add_str(&s->members, &s->n_members, r->items[i]->name);
+		msg_add(&s->items, &s->n_items, msg_clone(&r->items[i]->base));
+	}
+	return s;
+}
+
+/* A member without a piece stays if it can. For a piece that names none, the node searches the snapshot. */
+static void add_member(struct restore_plan *plan, const Pb__VolumeRestoreRequest *r,
+		       const char *name)
+{
+	const Pb__BackupSnapshot *s = plan->own_snapshot;
+	const char *member = r->n_items > 0 ? snapshot_find_member(s, name) : "";
+
+	if (member != NULL || restore_plan_is_agreed(r, name))
+		append_piece(plan, s, member ?: name, name)->is_as_sent = member == NULL;
+}
+
+int restore_plan_make_for_volume(struct store_tx *tx, const Pb__VolumeRestoreRequest *r,
+				 struct restore_plan *ret, struct sw_error *err)
+{
+	const char *volume = *r->new_name != 0 ? r->new_name : r->volume;
+	sw_autofree char *name = member_parse_name(volume),
+			 *old_name = member_parse_name(r->volume);
+	bool exists = copies_next(tx, name, &(struct copy_iter){0}) != NULL;
+	sw_automsg Pb__VolumeGroup *g = NULL;
+	const Pb__BackupTarget *target = NULL;
+	int rc = check_snapshot_id(r->snapshot, err)
+			 ?: volumes_find_target(tx, r->volume, r->target, &target, err);
+
+	if (rc != 0)
+		return rc;
+	if (exists && *r->new_name != 0)
+		return sw_fail(err, SW_EEXIST, "%s already exists: choose another name", volume);
+	if (!exists && (!member_name_is_valid(name) || !member_name_is_valid(old_name)))
+		return sw_fail(err, SW_EINVAL,
+			       "\"%.100s\": expected a volume's name, or STACK:./PATH", volume);
+	*ret = (struct restore_plan){"", describe_snapshot(r, target->spec->name)};
+	if (!exists)
+		append_piece(ret, ret->own_snapshot, old_name, name);
+	else if (volumes_load_group(tx, volume, &g, err) != 0)
+		return err->code;
+	for (size_t i = 0; g != NULL && i < g->n_members; i++)
+		add_member(ret, r, g->members[i]->name);
+	return ret->n_pieces > 0 ? 0 : sw_fail(err, SW_EINVAL, "the request names no data");
+}
+
 void restore_plan_fini(struct restore_plan *plan)
 {
 	for (size_t i = 0; i < plan->n_pieces; i++) {
@@ -309,4 +387,5 @@ void restore_plan_fini(struct restore_plan *plan)
 		free(plan->pieces[i].name);
 	}
 	free(plan->pieces);
+	msg_free((ProtobufCMessage *)plan->own_snapshot);
 }

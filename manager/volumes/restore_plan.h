@@ -1,4 +1,4 @@
-/** Decides under which name each piece of a project's backup comes back. It changes nothing. */
+/** Decides under which name each piece of a backup comes back. */
 #pragma once
 
 #include "manager/volumes/members.h"
@@ -13,7 +13,8 @@ struct restore_piece {
 };
 
 struct restore_plan {
-	const char *stack; /* that gets the data */
+	const char *stack;                /* that gets the data, or "" for a volume's restore */
+	Pb__BackupSnapshot *own_snapshot; /* what a volume's request says of its snapshot */
 	struct restore_piece *pieces;
 	size_t n_pieces, cap_pieces;
 };
@@ -22,6 +23,10 @@ struct restore_plan {
 int restore_plan_make(const struct store_tx *tx, const Pb__StackRestoreRequest *r,
 		      struct restore_plan *ret, Pb__StackRestoreReply *reply,
 		      struct sw_error *err) SW_MUST_CHECK;
+/** Lists the members of the volume's group, which this makes, or else the one new volume. */
+int restore_plan_make_for_volume(struct store_tx *tx, const Pb__VolumeRestoreRequest *r,
+				 struct restore_plan *ret, struct sw_error *err) SW_MUST_CHECK;
+bool restore_plan_is_agreed(const Pb__VolumeRestoreRequest *r, const char *member);
 void restore_plan_fini(struct restore_plan *plan);
 /** Returns the piece that becomes `name`, or NULL. */
 const struct restore_piece *restore_plan_find(const struct restore_plan *plan, const char *name);

@@ -5,6 +5,7 @@
 #include "manager/data/copies.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_data.h"
+#include "manager/volumes/requests.h"
 #include "proto/backup/backup_snapshot.h"
 #include "proto/container.h"
 #include "proto/data/project_mount.h"
@@ -103,6 +104,12 @@ static void guess_owner(const Pb__VolumeGroup *g, const char *member, char ***ow
 	}
 }
 
+/* A member can stay only where it is, and a restore gives up a synchronous standby's disk. */
+bool restore_scope_can_spare(const struct store *s, const Pb__VolumeGroup *g, uint64_t target_id)
+{
+	return g->sync == NULL && target_id == g->primary_id && row_primary_can_serve(s, g);
+}
+
 void restore_scope_describe(const struct store *s, const char *member,
 			    Pb__VolumeBackupsReply *reply)
 {
@@ -110,6 +117,7 @@ void restore_scope_describe(const struct store *s, const char *member,
 	sw_auto(gathering) struct gathering x = {0};
 	sw_autostrv char **owners = NULL;
 	const Pb__VolumeGroup *g = NULL;
+	uint64_t target_id = 0;
 	size_t n_own;
 
 	if (members_gather(draft, member, &x, NULL) == 0)
@@ -128,5 +136,9 @@ void restore_scope_describe(const struct store *s, const char *member,
 	}
 	for (size_t i = n_own; g != NULL && owners != NULL && owners[i] != NULL; i++)
 		msg_add_str(&reply->others, &reply->n_others, owners[i]);
+	if (g != NULL &&
+	    volumes_choose_restore_node(draft, g, "", &target_id, &(struct sw_error){0}) == 0 &&
+	    restore_scope_can_spare(s, g, target_id))
+		msg_set_str(&reply->sparing_node, row_node_name(s, target_id));
 	store_tx_free(draft);
 }

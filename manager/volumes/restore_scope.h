@@ -5,11 +5,13 @@
 #include "proto/volume.pb-c.h"
 
 /**
- * Fills in `members` and `others`. They cover the group that the restore would use, even if it does
- * not exist yet. Both stay empty if the cluster has no such volume.
+ * Fills in `members`, `others` and `sparing_node`. They cover the group that the restore would use, even
+ * if it does not exist yet. They stay empty if the cluster has no such volume.
  */
 void restore_scope_describe(const struct store *s, const char *member,
 			    Pb__VolumeBackupsReply *reply);
+/** Whether a restore on that node can leave a member as it is. */
+bool restore_scope_can_spare(const struct store *s, const Pb__VolumeGroup *g, uint64_t target_id);
 /**
  * Returns who owns or uses the data besides `stack`, such as "the stack blog", or NULL. The caller
  * frees the result.

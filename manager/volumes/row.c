@@ -102,6 +102,20 @@ Pb__GroupBackup *row_need_backup(Pb__VolumeGroup *g)
 	return g->backup;
 }
 
+void row_aim_member(const struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember *m,
+		    const char *source, uint64_t series)
+{
+	Pb__GroupOperation *op = g->operation;
+
+	if (!op->is_adoption)
+		msg_set_str(&m->restored_from, source ?: "");
+	else if (source != NULL)
+		msg_add_str(&op->kept, &op->n_kept, source);
+	else
+		msg_add_str(&op->emptied, &op->n_emptied, m->name);
+	m->restored_series = series ?: row_new_token(tx, m->lineage);
+}
+
 void row_remove_at(void *items, size_t *n, size_t i)
 {
 	ProtobufCMessage **messages = items;

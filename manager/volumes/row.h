@@ -16,6 +16,13 @@ void row_set_state(Pb__VolumeGroup *g, Pb__GroupState state, int64_t now_ms);
 /** Returns the node's mirror, which is added or taken back from deletion if necessary. */
 Pb__GroupMirror *row_need_mirror(Pb__VolumeGroup *g, uint64_t node_id);
 Pb__GroupBackup *row_need_backup(Pb__VolumeGroup *g);
+/**
+ * Says what the group's restore or adoption makes of the member: `source` is its name in the snapshot or
+ * the kept data, or NULL for no files. If `series` is 0, the data gets a new one, so that its backups
+ * never displace those of other data.
+ */
+void row_aim_member(const struct store_tx *tx, Pb__VolumeGroup *g, Pb__GroupMember *m,
+		    const char *source, uint64_t series);
 /** Frees an element of a repeated field of messages, and closes the gap. */
 void row_remove_at(void *items, size_t *n, size_t i);
 /** Records the event "volume.ACTION". */

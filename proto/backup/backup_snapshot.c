@@ -15,12 +15,36 @@ bool snapshot_has(const Pb__BackupSnapshot *s, const char *member)
 	return false;
 }
 
+const char *snapshot_find_member(const Pb__BackupSnapshot *s, const char *name)
+{
+	const char *found = NULL;
+	size_t n_found = 0;
+
+	if (snapshot_has(s, name))
+		return name;
+	for (size_t i = 0; i < s->n_members; i++)
+		if (anonymous_volumes_correspond(s->members[i], name)) {
+			found = s->members[i];
+			n_found++;
+		}
+	return n_found == 1 ? found : NULL;
+}
+
 const Pb__BackupItem *snapshot_find_item(const Pb__BackupSnapshot *s, const char *member)
 {
 	for (size_t i = 0; i < s->n_items; i++)
 		if (sw_streq(s->items[i]->name, member))
 			return s->items[i];
 	return NULL;
+}
+
+Pb__BackupItem snapshot_describe_member(const Pb__BackupSnapshot *s, const char *member)
+{
+	const Pb__BackupItem *item = snapshot_find_item(s, member);
+	Pb__BackupItem bare = PB__BACKUP_ITEM__INIT;
+
+	bare.name = (char *)member;
+	return item != NULL ? *item : bare;
 }
 
 uint64_t snapshot_series_of(const Pb__BackupSnapshot *s, const char *member)

@@ -6,10 +6,14 @@
 #include <stdbool.h>
 
 bool snapshot_has(const Pb__BackupSnapshot *s, const char *member);
+/** Returns its name there, or NULL. An anonymous volume is known by its name's end, if that leaves no doubt. */
+const char *snapshot_find_member(const Pb__BackupSnapshot *s, const char *name);
 /** Returns NULL if the snapshot lacks the member, or was written before release 0.5. */
 const Pb__BackupItem *snapshot_find_item(const Pb__BackupSnapshot *s, const char *member);
 /** Returns 0 in the same cases. */
 uint64_t snapshot_series_of(const Pb__BackupSnapshot *s, const char *member);
+/** The result points into the arguments. It has only the name if the snapshot has no item. */
+Pb__BackupItem snapshot_describe_member(const Pb__BackupSnapshot *s, const char *member);
 /** Returns "scheduled", "extra" or "manual". */
 const char *snapshot_kind(const Pb__BackupSnapshot *s);
 /** Whether it is a project's backup in which no data has failed. */

@@ -5,7 +5,6 @@
 #include "base/str.h"
 #include "proto/backup/backup_snapshot.h"
 #include "proto/msg.h"
-#include "proto/volume_name.h"
 
 /* `stack backup` begins the runs for other targets along with the project's, but they take turns. */
 enum { SIBLING_RUN_MS = 60 * 1000 };
@@ -168,15 +167,6 @@ static const char *find_member(const struct restore_table *t, const struct resto
 	return item != NULL && snapshot_has(s, item->name) ? item->name : NULL;
 }
 
-static Pb__BackupItem describe_member(const Pb__BackupSnapshot *s, const char *member)
-{
-	const Pb__BackupItem *item = snapshot_find_item(s, member);
-	Pb__BackupItem bare = PB__BACKUP_ITEM__INIT;
-
-	bare.name = (char *)member;
-	return item != NULL ? *item : bare;
-}
-
 /* Returns the last backup of the row up to a time, or NULL. backup_pick has the same rule for dates. */
 static const Pb__BackupSnapshot *find_newest(const struct chooser *c, const struct restore_row *row,
 					     int64_t until_ms, enum match match)
@@ -241,7 +231,7 @@ static bool has_row_for(const struct restore_table *t, const Pb__BackupSnapshot 
 static void add_members(struct restore_table *t, const Pb__BackupSnapshot *s)
 {
 	for (size_t i = 0; i < s->n_members; i++) {
-		const Pb__BackupItem item = describe_member(s, s->members[i]);
+		const Pb__BackupItem item = snapshot_describe_member(s, s->members[i]);
 
 		if (!has_row_for(t, s, &item))
 			add_row(t, &item);
@@ -349,7 +339,7 @@ static void take_from(const struct chooser *c, struct restore_row *row, const Pb
 		return;
 	row->action = ROW_RESTORED;
 	row->chosen = s;
-	row->saved = describe_member(s, find_member(c->table, row, s, BY_NAME_OR_PLACE));
+	row->saved = snapshot_describe_member(s, find_member(c->table, row, s, BY_NAME_OR_PLACE));
 }
 
 static void take_newest(const struct chooser *c, struct restore_row *row)
@@ -405,33 +395,17 @@ static void choose_by_record(const struct chooser *c, struct restore_row *row, b
 	}
 }
 
-/* The node knows an anonymous volume by the end of its name, if that leaves no doubt. */
-static const char *find_member_of_group(const Pb__BackupSnapshot *s, const char *name)
-{
-	const char *found = NULL;
-	size_t n_found = 0;
-
-	if (snapshot_has(s, name))
-		return name;
-	for (size_t i = 0; i < s->n_members; i++)
-		if (anonymous_volumes_correspond(s->members[i], name)) {
-			found = s->members[i];
-			n_found++;
-		}
-	return n_found == 1 ? found : NULL;
-}
-
-/* The restore of a volume replaces its whole group from one snapshot. */
+/* The restore of a volume takes its whole group from one snapshot. */
 static void choose_for_group(const struct chooser *c, struct restore_row *row)
 {
 	const Pb__BackupSnapshot *main = c->table->main;
-	const char *member = find_member_of_group(main, row->data.name);
+	const char *member = snapshot_find_member(main, row->data.name);
 
-	row->action = member != NULL ? ROW_RESTORED : ROW_EMPTIED;
 	if (member == NULL)
 		return;
+	row->action = ROW_RESTORED;
 	row->chosen = main;
-	row->saved = describe_member(main, member);
+	row->saved = snapshot_describe_member(main, member);
 }
 
 static void choose_for_row(const struct chooser *c, struct restore_row *row)

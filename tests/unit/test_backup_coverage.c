@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/review.h"
+#include "manager/volumes/project_restore.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/status.h"
@@ -389,7 +390,7 @@ static void a_restore_knows_its_scope_before_there_is_a_group(void **state)
 			    "data { name: \"a\" service: \"shop_db\" slot: 1 path: \"/a\" node: "
 			    "\"n1\" image: \"db\" } "
 			    "data { name: \"b\" service: \"blog_db\" slot: 1 path: \"/b\" node: "
-			    "\"n1\" image: \"db\" }");
+			    "\"n1\" image: \"db\" } sparing_node: \"n1\"");
 	r->snapshot = sw_asprintf("%064d", 1);
 	assert_int_equal(handle_request(w, ctl_tx_for_volume_restore, r, started), SW_EPRECOND);
 	assert_string_equal(w->err.msg, "the restore would now replace b too: run it again");
@@ -440,6 +441,86 @@ static void a_restore_on_another_node_does_not_strand_other_data(void **state)
 				    "/lib/pg/data of shop_db, which stays on n1");
 	r->checks_other_data = false;
 	assert_int_equal(handle_request(w, ctl_tx_for_volume_restore, r, reply), 0);
+}
+
+#define SNAPSHOT_ID "0000000000000000000000000000000000000000000000000000000000000001"
+#define SAVED_A     "items { name: a series: 7 } "
+
+/* Both commands get the same snapshot, which holds only `a`. */
+static void restore_a(bool as_project, const char *more)
+{
+	sw_autofree char *text = sw_asprintf(
+		as_project
+			? "stack: shop sources { members: a snapshot { target: far time_ms: 5000 "
+			  "id: \"" SNAPSHOT_ID "\" members: a " SAVED_A "} } %s"
+			: "volume: a target: far snapshot_ms: 5000 snapshot: \"" SNAPSHOT_ID
+			  "\" agreed_members: a " SAVED_A "%s",
+		more);
+	sw_automsg ProtobufCMessage *r =
+		msg_text_read(as_project ? &pb__stack_restore_request__descriptor
+					 : &pb__volume_restore_request__descriptor,
+			      text);
+	sw_automsg ProtobufCMessage *reply = msg_new(
+		as_project ? &pb__stack_restore_reply__descriptor : &pb__volume_reply__descriptor);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+
+	if ((as_project ? project_restore_begin(tx, (void *)r, (void *)reply, &w->err)
+			: volumes_restore(tx, (void *)r, (void *)reply, &w->err)) != 0)
+		fail_msg("%s", w->err.msg);
+	commit(w, tx);
+	store_tx_free(tx);
+}
+
+static void expect_newer_volume_to_stay(bool as_project)
+{
+	deploy(SERVICE("shop_db", VOLUME("a") VOLUME("later")));
+	start_tasks(/* has_anonymous_volumes */ false);
+	restore_a(as_project, "");
+	assert_true(group_find_member(only_group(), "later")->is_spared);
+	assert_int_equal(group_find_member(only_group(), "a")->restored_series, 7);
+	/* Only a project's restore stops and locks the project. */
+	assert_int_equal(only_group()->operation->n_joint_ids, as_project);
+	assert_string_equal(only_group()->operation->project, as_project ? "shop" : "");
+}
+
+static void a_projects_restore_leaves_a_newer_volume(void **state)
+{
+	(void)state;
+	expect_newer_volume_to_stay(/* as_project */ true);
+}
+
+static void a_volumes_restore_leaves_a_newer_volume(void **state)
+{
+	(void)state;
+	expect_newer_volume_to_stay(/* as_project */ false);
+}
+
+/* A client of release 0.6 has announced that, and has got a yes. */
+static void a_volume_is_emptied_if_that_was_agreed(void **state)
+{
+	(void)state;
+	deploy(SERVICE("shop_db", VOLUME("a") VOLUME("later")));
+	start_tasks(/* has_anonymous_volumes */ false);
+	restore_a(/* as_project */ false, "agreed_members: later");
+	assert_false(group_find_member(only_group(), "later")->is_spared);
+	assert_int_not_equal(group_find_member(only_group(), "later")->restored_series, 0);
+}
+
+static void a_restored_volume_knows_its_backup(void **state)
+{
+	(void)state;
+	restore_a(/* as_project */ false, "");
+	assert_int_equal(only_group()->operation->snapshot_ms, 5000);
+}
+
+static void a_restored_copy_has_no_backup_yet(void **state)
+{
+	(void)state;
+	restore_a(/* as_project */ false, "new_name: copy agreed_members: copy");
+	assert_string_equal(only_group()->members[0]->name, "copy");
+	assert_string_equal(only_group()->members[0]->restored_from, "a");
+	assert_int_equal(only_group()->operation->snapshot_ms, 0);
+	assert_string_equal(only_group()->operation->project, "");
 }
 
 /* ---- anonymous volumes and copies ---- */
@@ -513,6 +594,11 @@ int main(void)
 		TEST(a_restore_knows_its_scope_before_there_is_a_group),
 		TEST(a_volume_stays_its_stacks_own_after_down),
 		TEST(a_restore_on_another_node_does_not_strand_other_data),
+		TEST(a_projects_restore_leaves_a_newer_volume),
+		TEST(a_volumes_restore_leaves_a_newer_volume),
+		TEST(a_volume_is_emptied_if_that_was_agreed),
+		TEST(a_restored_volume_knows_its_backup),
+		TEST(a_restored_copy_has_no_backup_yet),
 		TEST(an_older_group_takes_an_anonymous_volume_only_on_request),
 		TEST(a_copy_needs_all_writers_and_ends_with_a_rollback),
 	};

@@ -4,6 +4,7 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/row.h"
 #include "manager/volumes/status.h"
 #include "proto/data/volume_group.h"
 #include "tests/lib/msg_text.h"
@@ -311,6 +312,35 @@ static void surviving_data_stays_by_default(void **state)
 	assert_int_equal(group_of("shop_files")->primary_id, 2);
 }
 
+static void the_newest_copy_is_promoted(void **state)
+{
+	(void)state;
+	deploy_on_one_node();
+	update_standby("shop_rows", 0);
+	update_standby("shop_files", 0);
+	uint64_t standby_id = standby_of("shop_rows"), other_id = 5 - standby_id;
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+	/* A backup has left these. One is older than its group's standby, and one is newer. */
+	const char *names[] = {"shop_rows", "shop_files"};
+
+	for (int i = 0; i < 2; i++) {
+		Pb__GroupMirror *m = row_need_mirror(
+			store_tx_edit(tx, PB__KIND__KIND_VOLUME_GROUP, group_of(names[i])->id),
+			other_id);
+
+		m->instant_ms = i == 0 ? 980000 : 995000;
+		m->expires_ms = INT64_MAX;
+	}
+	commit(w, tx);
+	store_tx_free(tx);
+	lose_data("shop_rows");
+	lose_data("shop_files");
+	assert_has(promote(""), "The copies are not of one instant");
+	assert_string_equal(promote(CONFIRMED), "begun");
+	assert_int_equal(group_of("shop_rows")->primary_id, standby_id);
+	assert_int_equal(group_of("shop_files")->primary_id, other_id);
+}
+
 static void data_without_a_copy_is_named(void **state)
 {
 	(void)state;
@@ -354,6 +384,7 @@ int main(void)
 		TEST(the_standbys_come_together_once_a_node_is_free),
 		TEST(copies_of_two_instants_are_never_promoted_in_silence),
 		TEST(surviving_data_stays_by_default),
+		TEST(the_newest_copy_is_promoted),
 		TEST(data_without_a_copy_is_named),
 		TEST(a_project_that_is_down_keeps_its_standby),
 	};

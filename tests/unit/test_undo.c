@@ -134,6 +134,19 @@ static void report_kept(void)
 	settle_tasks();
 }
 
+static void adopt(const char *kept)
+{
+	sw_automsg Pb__VolumeAdoptRequest *r =
+		msg_text_read(&pb__volume_adopt_request__descriptor,
+			      "volume: \"" ROWS "\" node: \"n1\" confirmed_node_id: 1");
+	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
+
+	msg_set_str(&r->kept, kept);
+	let_time_pass(1);
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_adopt, r, reply), 0);
+	settle_tasks();
+}
+
 /* An adoption of older data makes the entry d1. The node has yet to say what it has kept. */
 static int set_up(void **state)
 {
@@ -151,14 +164,7 @@ static int set_up(void **state)
 	let_time_pass(0);
 	deploy(SHOP("db:1"));
 	list_inventory(ROWS ".kept-0", "", 0, 0);
-	sw_automsg Pb__VolumeAdoptRequest *r = msg_text_read(
-		&pb__volume_adopt_request__descriptor,
-		"volume: \"" ROWS "\" node: \"n1\" kept: \"" ROWS ".kept-0\" confirmed_node_id: 1");
-	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
-
-	let_time_pass(1);
-	assert_int_equal(handle_request(w, ctl_tx_for_volume_adopt, r, reply), 0);
-	settle_tasks();
+	adopt(ROWS ".kept-0");
 	return 0;
 }
 
@@ -239,6 +245,28 @@ static void test_other_data_under_the_name_is_not_put_back(void **state)
 	expect_refusal(0, "n1 no longer has the earlier data of shop_rows");
 	list_inventory("blog_rows.kept-1", ".kept-1", piece()->lineage, piece()->epoch);
 	expect_refusal(0, "n1 no longer has the earlier data of shop_rows");
+}
+
+/* Otherwise `keep` would let the backups of one set of data displace those of the other. */
+static void test_adopted_data_returns_to_its_series(void **state)
+{
+	(void)state;
+	report_kept();
+	/* No entry knows the data that d1 has brought. */
+	assert_int_not_equal(member_series(group()->members[0]), piece()->series);
+	adopt(ROWS ".kept-1");
+	assert_int_equal(member_series(group()->members[0]), piece()->series);
+}
+
+static void test_undone_data_returns_to_its_series(void **state)
+{
+	(void)state;
+	report_kept();
+	begin_undo();
+	settle_tasks();
+	let_time_pass(200);
+	assert_int_equal(history_find(w->store, "shop", 0)->undoes, 1);
+	assert_int_equal(member_series(group()->members[0]), piece()->series);
 }
 
 static void test_a_neighbor_is_named(void **state)
@@ -418,11 +446,19 @@ static void test_the_backup_returns_even_if_that_is_gone(void **state)
 	assert_non_null(strstr(plan->doubts[0], "shop_rows stays as it is: n1 no longer has"));
 }
 
-/* The backup has the volume that was mounted before `down`, at the place of the one that is now. */
-static void test_a_backup_does_not_return_to_its_successor(void **state)
+static void test_a_neighbor_of_the_backups_data_is_named(void **state)
 {
 	(void)state;
 	report_kept();
+	deploy("name: \"blog\" " SERVICE("blog_look", "shop_files", "db:1"));
+	plan_beside_backup("/files");
+	assert_int_equal(plan->n_doubts, 1);
+	assert_string_equal(plan->doubts[0],
+			    "the undo replaces shop_files, and so affects the stack blog");
+}
+
+static void pretend_project_was_down(void)
+{
 	struct store_tx *tx = begin();
 	Pb__DataChange *e = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE,
 					  history_find(w->store, "shop", 1)->id);
@@ -430,6 +466,24 @@ static void test_a_backup_does_not_return_to_its_successor(void **state)
 	e->generation_id = 0;
 	msg_set_str(&e->release, "");
 	finish(tx);
+}
+
+static void test_data_does_not_return_to_another_image(void **state)
+{
+	(void)state;
+	report_kept();
+	pretend_project_was_down();
+	assert_string_equal(undo(0), "");
+	deploy(SHOP("db:2"));
+	expect_refusal(0, "the earlier shop_rows was written by db:1, which no longer runs");
+}
+
+/* The backup has the volume that was mounted before `down`, at the place of the one that is now. */
+static void test_a_backup_does_not_return_to_its_successor(void **state)
+{
+	(void)state;
+	report_kept();
+	pretend_project_was_down();
 	plan_beside_backup("/data");
 	assert_string_equal(plan->data[0]->name, "shop_files");
 }
@@ -559,6 +613,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_a_lost_report_does_not_lose_the_kept_data),
 		TEST(test_other_data_under_the_name_is_not_put_back),
+		TEST(test_adopted_data_returns_to_its_series),
+		TEST(test_undone_data_returns_to_its_series),
 		TEST(test_a_neighbor_is_named),
 		TEST(test_a_yes_does_not_cover_a_later_neighbor),
 		TEST(test_a_limit_of_the_inventory_is_no_loss_of_data),
@@ -567,6 +623,8 @@ int main(void)
 		TEST(test_a_projects_former_name_is_no_neighbor),
 		TEST(test_what_the_backup_lacks_is_put_back_with_it),
 		TEST(test_the_backup_returns_even_if_that_is_gone),
+		TEST(test_a_neighbor_of_the_backups_data_is_named),
+		TEST(test_data_does_not_return_to_another_image),
 		TEST(test_a_backup_does_not_return_to_its_successor),
 		TEST(test_data_of_a_removed_node_keeps_nothing_from_returning),
 		TEST(test_an_update_that_failed_on_the_replaced_data_goes_on),
