@@ -2,6 +2,10 @@
  * `volume adopt`: makes the records follow a node's disk. What the tasks use together with the
  * volume, and the node has too, becomes one group, and the leader's next pass switches that group to
  * the node as it would for a promotion. So whatever is replaced is kept, and this can be undone.
+ * Kept data returns to the series that its entry has recorded, or else begins a new one.
+ *
+ * Nothing is begun if the node is down or lacks the data, if several nodes have it and none is named, if a
+ * group is busy, or if the kept data is in use. A first call only returns the question.
  */
 #include "base/assert.h"
 #include "base/buf.h"

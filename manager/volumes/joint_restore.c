@@ -186,9 +186,12 @@ static void switch_all(const struct group_view *v, const struct row_set *parts)
 	const struct history_change change = operation_describe_change(v->g);
 	bool is_restore = false;
 
+	/* Only a release that is deployed already makes the groups switch without all of their data. */
+	SW_ASSERT(joint_restore_must_switch(v->g) || parts->n == v->g->operation->n_joint_ids);
 	for (size_t i = 0; i < parts->n; i++) {
 		struct group_view part = view_of(v, parts->items[i]);
 
+		SW_ASSERT(is_part(part.g, change.operation_id));
 		is_restore |= group_is_restoring(part.g);
 		/* It may have been canceled too late. */
 		msg_set_str(&part.g->operation->error, "");
@@ -362,6 +365,7 @@ void joint_restore_join(const struct row_set *groups)
 	for (size_t i = 0; i < groups->n; i++) {
 		Pb__GroupOperation *op = groups->items[i]->operation;
 
+		SW_ASSERT(groups->items[i]->state != PB__GROUP_STATE__GROUP_STEADY);
 		SW_ASSERT(op->n_joint_ids == 0 || op->id == groups->items[0]->operation->id);
 		op->id = groups->items[0]->operation->id;
 		free(op->joint_ids);

@@ -7,6 +7,7 @@
  *
  * Any failure before that last step leads back to steady on the old primary.
  */
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
@@ -249,6 +250,8 @@ void operation_switch_primary(struct group_view *v)
 	Pb__GroupMirror *m = group_find_mirror(g, op->target_id);
 	const Pb__Node *target = store_node(v->store, op->target_id);
 
+	SW_ASSERT(g->state != PB__GROUP_STATE__GROUP_STEADY);
+	SW_ASSERT(!op->awaits_release); /* or the present release would run on the other data */
 	row_add_event(v->tx, g, action_of(g), "now on %s", row_node_name(v->store, op->target_id));
 	if (!is_move) {
 		op->stopped_ms = op->stopped_ms ?: v->now_ms;

@@ -340,8 +340,10 @@ static int begin_group(const struct restore *x, Pb__VolumeGroup *g, const char *
 	g->operation->unpacker_id = runner->id;
 	msg_set_str(&g->operation->backup_target, snapshot->target);
 	msg_set_str(&g->operation->snapshot, snapshot->id);
-	for (size_t i = 0; i < g->n_members; i++)
+	for (size_t i = 0; i < g->n_members; i++) {
 		keeps_names &= aim_member(x, g, g->members[i]);
+		SW_ASSERT(g->members[i]->is_spared || g->members[i]->restored_series != 0);
+	}
 	g->operation->snapshot_ms = keeps_names ? snapshot->time_ms : 0;
 	return 0;
 }

@@ -1,6 +1,10 @@
 /*
- * An undo is a project's restore or a joint adoption, which may await a release. The description and
- * the undo itself take the same steps, so what is described is what will be done.
+ * Begins an undo. It finds the entry, chooses the release to return to (undo_release.c), and begins a
+ * restore of the entry's backup (project_restore.c), or else an adoption of its kept data (put_back.c).
+ * The plan takes the same steps in a draft, so what is described is what will be done.
+ *
+ * Nothing is begun if the entry is a take-over or has just been undone, if its data or its release is gone,
+ * or if the project has changed since the plan. The same undo, if it is under way, is only followed.
  */
 #include "manager/volumes/project_undo.h"
 
