@@ -95,13 +95,24 @@ lose "$spare"
 check "the node of the uploads is down" within 30 node_is "$spare" down
 check "the plan says that the rows would not match" output_matches "gallery_rows on $home keeps its later writes" laptop stack promote --dry-run gallery
 check "without an answer, it offers the choice" output_matches "swarmctl stack promote --common-instant gallery" not laptop stack promote gallery </dev/null
-check "which promotes the rows too" output_matches "Promoted gallery_rows on n1" laptop stack promote --common-instant --yes gallery
+said=$(laptop stack promote --common-instant --yes gallery 2>&1)
+check "that works" test $? = 0
+check "and promotes the rows too" output_matches "Promoted gallery_rows on n1" echo "$said"
+check "it prints one way back" output_matches "To take this back later .*: swarmctl stack undo gallery d$((n_promotions + 1))" echo "$said"
 check_verdict
 check "the later rows are kept" within 20 output_matches "gallery_rows\.kept-.*promotion \(d$((n_promotions + 1))" laptop stack data gallery
 kept=$(ctl n1 volume ls -q | grep '^gallery_rows\.kept-' | sort -V | tail -n 1)
 # The node of the earlier uploads is down, so no undo is advised.
 check "whoever puts them back is told that the files stay" output_matches "rest of gallery's data stays as it is now .*uploads.*swarmctl stack data gallery" \
 	not laptop volume adopt gallery_rows --from "$kept" </dev/null
+
+echo "== one command undoes the whole promotion"
+check "the node of the earlier uploads returns" boot "$spare"
+entry=d$((n_promotions + 1))
+check "the history advises the undo" within 60 output_matches "swarmctl stack undo gallery $entry" laptop stack data gallery
+check "it works" output_matches "gallery has the data from before $entry again" laptop stack undo --yes gallery "$entry"
+check "the rows are back on $home" output_is "$home" ctl n1 service ps gallery_db --filter desired-state=running --format '{{.Node}}'
+check "and the uploads on $spare" output_is "$spare" ctl n1 service ps gallery_web --filter desired-state=running --format '{{.Node}}'
 check "nothing is frozen for good" within 5 nothing_is_frozen
 
 finish_test
