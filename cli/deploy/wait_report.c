@@ -417,7 +417,11 @@ int wait_report(const struct reporter *out, const struct wait_scope *scope, stru
 					       ? n == 0 && !wait_scope_depends_on(scope, s)
 					       : n > 0;
 
-		if (is_worth_a_word)
+		if (wait_scope_includes(scope, s) && wait_scope_had_failed(scope, s))
+			reporter_warn(out,
+				      "%s had failed before this command; run: swarmctl explain %s",
+				      s->spec->name, s->spec->name);
+		else if (is_worth_a_word)
 			warn_about_bystander(out, scope, s);
 	}
 	for (size_t i = 0; scope->terms.fails_on_unhealthy && i < n; i++)

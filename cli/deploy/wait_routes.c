@@ -5,6 +5,7 @@
 #include "base/str.h"
 #include "cli/deploy/wait_http.h"
 #include "cli/output/way_back.h"
+#include "proto/condition/texts.h"
 #include "proto/container.h"
 #include "proto/msg.h"
 
@@ -104,7 +105,7 @@ bool route_is_new(const struct waiting *waiting, const Pb__HttpAddress *a)
 	if (former == NULL)
 		return waiting->routes_before != NULL;
 	return former->port != a->port || !sw_streq(former->service, a->service) ||
-	       !sw_streq(former->redirect, a->redirect);
+	       !sw_streq(former->redirect, a->redirect) || !sw_streq(former->guards, a->guards);
 }
 
 static bool has_answered(const struct waiting *waiting, const Pb__HttpAddress *a)
@@ -229,6 +230,14 @@ static bool has_unexamined_task(const struct wait_scope *scope, const Pb__Servic
 	return false;
 }
 
+/* No node confirms that an authenticator's port is open. One only reports it if it is closed. */
+static bool has_unexamined_login(const struct check *c, const Pb__HttpAddress *a)
+{
+	return guards_include_login(a->guards) && route_is_new(c->waiting, a) &&
+	       (c->judges_new_routes || has_answered(c->waiting, a)) &&
+	       managers_now_ms(c->scope) < c->scope->terms.watch_start_ms + FIRST_LOOK_MS;
+}
+
 /* Whether an answer may still be from before the change. */
 static bool is_premature(const struct check *c)
 {
@@ -240,7 +249,7 @@ static bool is_premature(const struct check *c)
 		const Pb__HttpAddress *a = c->list->addresses[i];
 		const Pb__Service *s = has_answered(c->waiting, a) ? service_of(c, a) : NULL;
 
-		if (s != NULL && has_unexamined_task(c->scope, s))
+		if (has_unexamined_login(c, a) || (s != NULL && has_unexamined_task(c->scope, s)))
 			return true;
 	}
 	return c->list->pending;

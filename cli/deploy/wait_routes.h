@@ -23,7 +23,7 @@ int routes_note_service(struct waiting *waiting, const Pb__Service *s,
 			struct sw_error *err) SW_MUST_CHECK;
 /** The same for all routes, for a command that learns only afterward which services it affects. */
 int routes_note_all(struct waiting *waiting, struct sw_error *err) SW_MUST_CHECK;
-/** Whether the command has added the route, or has changed where it leads. */
+/** Whether the command has added the route, or has changed where it leads or its guards. */
 bool route_is_new(const struct waiting *waiting, const Pb__HttpAddress *a);
 
 /**

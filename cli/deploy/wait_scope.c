@@ -5,6 +5,8 @@
 #include "base/str.h"
 #include "proto/container/grace_period.h"
 
+#include <sys/param.h>
+
 struct known_service {
 	char *name;
 	uint64_t revision_id;
@@ -135,12 +137,35 @@ static bool has_moving_task(const struct wait_scope *scope, const Pb__Service *s
 	return false;
 }
 
+/* A restore updates every task's record, so only the end of the task dates its failure. */
+static bool is_older_than_new_data(const struct wait_scope *scope, const struct finding *f)
+{
+	if (!scope->has_replaced_data || !f->is_present)
+		return false;
+	int64_t failed_ms = f->task != NULL && task_has_ended(f->task)
+				    ? MAX(f->task->created_ms, f->task->state_ms)
+				    : f->since_ms;
+
+	return failed_ms < scope->terms.command_start_ms;
+}
+
+bool wait_scope_had_failed(const struct wait_scope *scope, const Pb__Service *s)
+{
+	struct progress p = judge_alone(scope, s, &scope->terms);
+
+	return is_older_than_new_data(scope, &p.condition.failure);
+}
+
 struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s)
 {
 	enum { CHAIN_MAX = 100 };
 	struct progress p = judge_alone(scope, s, &scope->terms);
 	struct deploy_terms of_blocker = scope->terms;
 
+	if (is_older_than_new_data(scope, &p.condition.failure)) {
+		p.condition.failure = (struct finding){0};
+		p.condition.has_converged = true;
+	}
 	if (p.has_no_place && scope->terms.is_of_stack && !scope->has_replaced_data &&
 	    has_running_service(scope))
 		p.condition.has_converged = true;

@@ -39,6 +39,8 @@ void wait_scope_fini(struct wait_scope *scope);
 bool wait_scope_includes(const struct wait_scope *scope, const Pb__Service *s);
 /** Whether the command fails if the service does. */
 bool wait_scope_depends_on(const struct wait_scope *scope, const Pb__Service *s);
+/** Whether the command has replaced data, and the service had failed before. It counts as converged then. */
+bool wait_scope_had_failed(const struct wait_scope *scope, const Pb__Service *s);
 /** Judges any service of the watch. The result lasts until the watch's next change. */
 struct progress wait_scope_judge(const struct wait_scope *scope, const Pb__Service *s);
 /** Whether a task that the command has told to stop is still within its grace period. */

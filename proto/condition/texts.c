@@ -1,5 +1,6 @@
 #include "proto/condition/texts.h"
 
+#include "base/mem.h"
 #include "base/str.h"
 #include "proto/container/container_options.h"
 #include "proto/route/http_route.h"
@@ -17,6 +18,23 @@ const char *update_failure_text(const Pb__UpdateStatus *u)
 const char *rollback_failure_text(const Pb__UpdateStatus *u)
 {
 	return sw_skip_prefix(u->message, "rollback completed: ");
+}
+
+char *rollback_find_culprit(const Pb__UpdateStatus *u)
+{
+	const char *name = sw_skip_prefix(rollback_failure_text(u) ?: update_failure_text(u) ?: "", UPDATE_FOLLOWS_TEXT);
+
+	return name != NULL ? sw_strndup(name, strcspn(name, ",")) : NULL;
+}
+
+bool operation_error_is_cancellation(const char *error)
+{
+	return sw_streq(error, "it was canceled");
+}
+
+bool guards_include_login(const char *guards)
+{
+	return strstr(guards, HTTP_LOGIN_TEXT) != NULL;
 }
 
 const char *alert_leader_phrase(const char *title)

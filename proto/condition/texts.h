@@ -24,11 +24,21 @@
 #define TASK_LACKS_GRANT "privileges not allowed by agent.conf"
 /** How Service.blocked_reason begins if the name of a dependency follows. */
 #define SERVICE_WAITS_FOR "waiting for service "
+/** In HttpAddress.guards, the authenticator and its port follow this. */
+#define HTTP_LOGIN_TEXT "login at "
+/** The reason of a rollback that only follows another service's, whose name comes next. */
+#define UPDATE_FOLLOWS_TEXT "it was updated together with service "
 /** How Node.message begins if the node is down for lack of heartbeats. */
 #define NODE_SILENT_MESSAGE "no heartbeat from its agent"
 
 /** Returns why the update is paused or being rolled back, without those words, or NULL. */
 const char *update_failure_text(const Pb__UpdateStatus *u);
+/** If the service was rolled back for another's failure, returns that one's name, else NULL. The caller frees it. */
+char *rollback_find_culprit(const Pb__UpdateStatus *u);
+/** Whether an operation on data has ended because somebody asked for that. */
+bool operation_error_is_cancellation(const char *error);
+/** Whether HttpAddress.guards names an authenticator. */
+bool guards_include_login(const char *guards);
 /** If the message says that a hook has exited with a status, returns that status, else 0. */
 int hook_exit_status(const char *message);
 /** Whether the task's node has rejected it because of this path. */

@@ -75,6 +75,7 @@ static struct {
 	unsigned n_disconnects; /* how many times the stream breaks before it stays open */
 	unsigned n_streams;
 	char **deployed_services; /* if set, the command has deployed these in a stack */
+	bool has_replaced_data;
 } fake;
 
 static int exit_status;
@@ -96,6 +97,8 @@ static struct waiting *new_command(void)
 		waiting.timeout_ms = unit_ns_to_ms(ns);
 	}
 	waiting.deployed_services = fake.deployed_services;
+	waiting.has_replaced_data = fake.has_replaced_data;
+	waiting.began_ms = fake.has_replaced_data ? fake_now_ms : 0;
 	return &waiting;
 }
 
@@ -531,6 +534,41 @@ static void an_earlier_failure_counts_only_in_a_service_that_is_deployed(void **
 	assert_string_equal(fake.printed, "");
 }
 
+static void a_change_of_data_answers_only_for_later_failures(void **state)
+{
+	Pb__UpdateStatus update = PB__UPDATE_STATUS__INIT;
+	struct test_service web, once;
+	const struct step *script = SCRIPT({PUT, &web.service}, {PUT, &web.task},
+					   {PUT, &once.service}, {PUT, &once.task}, {SYNC, NULL});
+
+	(void)state;
+	reset_fake("10s");
+	fake.has_replaced_data = true;
+	fake.deployed_services = (char *[]){"web", "once", NULL};
+	service_init(&web, 5, "web");
+	service_init(&once, 6, "once");
+	web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	once.task.desired = PB__TASK_STATE__TASK_SHUTDOWN;
+	once.task.state = PB__TASK_STATE__TASK_FAILED;
+	once.task.successor = PB__SUCCESSOR__SUCCESSOR_REFUSED;
+	once.task.updated_ms = sw_wall_ms();
+	expect_wait_result(script, SW_EPRECOND, 0);
+	once.task.state_ms -= MINUTE_MS;
+	expect_wait_result(script, 0, 0);
+
+	update.state = PB__UPDATE_STATE__UPDATE_PAUSED;
+	once.service.update = &update;
+	once.service.updated_ms = sw_wall_ms();
+	expect_wait_result(script, SW_EPRECOND, 0);
+	once.service.updated_ms -= MINUTE_MS;
+	expect_wait_result(script, 0, 0);
+
+	/* A service that can't start without the failed one is the command's concern. */
+	web.service.blocked_by = web.service.blocked_reason = "once";
+	web.task.state = PB__TASK_STATE__TASK_PENDING;
+	expect_wait_result(script, SW_EPRECOND, 0);
+}
+
 static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state)
 {
 	static const struct {
@@ -891,6 +929,7 @@ int main(void)
 		cmocka_unit_test(an_update_that_is_resumed_during_the_wait_can_still_succeed),
 		cmocka_unit_test(a_change_that_a_later_command_overtakes_has_not_converged),
 		cmocka_unit_test(an_earlier_failure_counts_only_in_a_service_that_is_deployed),
+		cmocka_unit_test(a_change_of_data_answers_only_for_later_failures),
 		cmocka_unit_test(a_failed_wait_shows_the_output_of_a_program_that_exited),
 		cmocka_unit_test(a_progress_line_is_printed_only_when_it_changes),
 		cmocka_unit_test(a_terminal_shows_one_table_that_fits_its_window),

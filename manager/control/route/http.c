@@ -7,8 +7,10 @@
 #include "manager/control/route/http_answers.h"
 #include "manager/http/logins.h"
 #include "manager/http/maintenance.h"
+#include "proto/condition/texts.h"
 #include "proto/msg.h"
 #include "proto/route/entry.h"
+#include "proto/route/http_auth.h"
 #include "proto/route/http_maintenance.h"
 #include "proto/route/http_route.h"
 #include "proto/route/http_status.h"
@@ -29,7 +31,8 @@ static void set_guards(Pb__HttpAddress *address, const Pb__HttpRule *rule)
 	if (rule->n_users > 0)
 		sw_buf_addf(&text, ", password");
 	if (rule->auth != NULL)
-		sw_buf_addf(&text, ", login at %s", rule->auth->service);
+		sw_buf_addf(&text, ", " HTTP_LOGIN_TEXT "%s:%u", rule->auth->service,
+			    http_auth_port(rule->auth));
 	if (text.len > 0)
 		msg_set_str(&address->guards, sw_buf_str(&text) + strlen(", "));
 }

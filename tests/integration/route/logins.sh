@@ -135,6 +135,11 @@ check "a wrong port is named by the update" output_matches "login is asked at po
 	ctl n1 service update -d --http-add slip.test:9001,auth=http://sso_login:4181/ s_app
 check "and by explain" within 30 output_matches "http://sso_login:4181/ does not answer, so check the port" ctl n1 explain s_app
 check "the route is removed" ctl n1 service update -q --http-rm slip.test s_app
+set_login() { ctl n1 service update -q --http-add "slip.test:9001,auth=http://sso_login:$1/" s_app; } # PORT
+check "it is added with the right port" set_login 4180
+check "a change to a wrong one fails" output_matches "slip.test no longer answers: its login at .*:4181/" exits_with 5 set_login 4181
+check "the change back succeeds" set_login 4180
+check "the route is removed again" ctl n1 service update -q --http-rm slip.test s_app
 
 echo "== the authenticator goes, and comes back"
 check "its removal names a route that closes" output_matches "wiki.test of service s_app closes, because its authenticator" \
