@@ -8,6 +8,7 @@
 #include "manager/scope/protection.h"
 #include "proto/container.h"
 #include "proto/data/held_data.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
@@ -117,6 +118,18 @@ static void add_uses_of_service(struct outside *o, const Pb__Service *old, const
 		outside_add_spec(o, &new->prev_spec->base);
 }
 
+/* Files that are set aside need no gift for their name, if their volume was the project's. */
+static bool keeps_removed_volume(const struct outside *o, const struct store_change *c)
+{
+	if (c->kind != PB__KIND__KIND_VOLUME)
+		return false;
+	sw_autofree char *name = member_name_before_keeping(store_object_name(c->kind, c->new));
+	const struct store_object *original =
+		store_find_by_name(store_tx_get_store(o->tx), c->kind, name);
+
+	return original != NULL && store_tx_get(o->tx, c->kind, original->id) == NULL;
+}
+
 static void add_uses(struct outside *o, const struct store_change *c)
 {
 	if (c->kind == PB__KIND__KIND_VOLUME_GROUP)
@@ -126,7 +139,8 @@ static void add_uses(struct outside *o, const struct store_change *c)
 	else if (c->kind == PB__KIND__KIND_PROJECT)
 		add_new_sources(o, (const Pb__Project *)c->old, (const Pb__Project *)c->new);
 	else if (c->kind != PB__KIND__KIND_STACK || !((const Pb__Stack *)c->new)->removing)
-		outside_add_object(o, c->kind, c->new, /* with_name */ c->old == NULL);
+		outside_add_object(o, c->kind, c->new,
+				   /* with_name */ c->old == NULL && !keeps_removed_volume(o, c));
 	if (c->kind == PB__KIND__KIND_VOLUME && c->old == NULL &&
 	    has_unowned_data(o, store_object_name(c->kind, c->new)))
 		outside_add(o, "", false, "the data that is already in %s",
@@ -171,6 +185,31 @@ static bool may_change_backups(const struct store_change *c)
 	       (old == NULL || !msg_equal(&old->spec->task->base, &new->spec->task->base));
 }
 
+/*
+ * The backup before a deploy includes the data that the project was given. It takes the place of no
+ * other backup, its target needs a gift, and only a full operator can restore it.
+ */
+static bool only_backs_up_gift(const struct store_tx *tx, const struct store_change *c,
+			       const char *project)
+{
+	if (c->kind != PB__KIND__KIND_VOLUME_GROUP || c->old == NULL || c->new == NULL)
+		return false;
+	Pb__VolumeGroup before = *(const Pb__VolumeGroup *)c->old,
+			after = *(const Pb__VolumeGroup *)c->new;
+	bool is_extra_run = group_backup(&after)->is_extra &&
+			    group_backup(&after)->run != group_backup(&before)->run;
+
+	before.backup = after.backup = NULL;
+	/* The manager that runs restic gets a mirror, which is a transition. */
+	before.n_mirrors = after.n_mirrors = 0;
+	before.transition = after.transition;
+	before.updated_ms = after.updated_ms;
+	for (size_t i = 0; is_extra_run && i < before.n_members; i++)
+		if (gifts_include_data(store_tx_get_store(tx), project, before.members[i]->name))
+			return msg_equal(&before.base, &after.base);
+	return false;
+}
+
 static int check_change(const struct store_tx *tx, const struct store_change *c,
 			struct checked_project *projects, size_t n_projects, struct sw_error *err)
 {
@@ -181,6 +220,9 @@ static int check_change(const struct store_tx *tx, const struct store_change *c,
 
 	for (size_t i = 0; before != NULL && after != NULL && i < n_projects; i++)
 		if (sw_streq(projects[i].uses.project, before) && sw_streq(before, after))
+			p = &projects[i];
+	for (size_t i = 0; p == NULL && i < n_projects; i++)
+		if (only_backs_up_gift(tx, c, projects[i].uses.project))
 			p = &projects[i];
 	if (p == NULL)
 		return sw_fail(
@@ -193,12 +235,12 @@ static int check_change(const struct store_tx *tx, const struct store_change *c,
 	const size_t first = p->uses.n_uses;
 
 	if (p->gifts == NULL)
-		p->gifts = gifts_complete(store_tx_get_store(tx), after);
+		p->gifts = gifts_complete(store_tx_get_store(tx), p->uses.project);
 	p->may_change_backups |= may_change_backups(c);
 	add_uses(&p->uses, c);
 	return check_uses(p, first, kind,
 			  store_kinds[c->kind].name_of != NULL ? store_object_name(c->kind, c->new)
-							       : after,
+							       : p->uses.project,
 			  err);
 }
 

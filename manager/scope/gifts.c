@@ -43,6 +43,14 @@ bool gifts_allow(const Pb__ProjectGifts *gifts, const char *phrase)
 		has(gifts->items, gifts->n_items, sw_skip_prefix(phrase, READ_ONLY_USE) ?: phrase));
 }
 
+bool gifts_include_data(const struct store *store, const char *project, const char *name)
+{
+	sw_autofree char *phrase =
+		sw_asprintf(READ_ONLY_USE "%s %s", *name == '/' ? "host path" : "volume", name);
+
+	return gifts_allow(gifts_of(store, project), phrase);
+}
+
 static char *describe_if_missing(const Pb__ProjectGifts *gifts, const struct outside_use *use)
 {
 	/* What may be written may also be read. */

@@ -41,3 +41,5 @@ void gifts_note_removed_volumes(struct store_tx *tx);
 /** Fails if the task has more than its project was given, as a full operator's `run` may. */
 int gifts_check_task(const struct store *store, const Pb__Task *t,
 		     struct sw_error *err) SW_MUST_CHECK;
+/** Whether the project has been given this volume or host path, if only for reading. */
+bool gifts_include_data(const struct store *store, const char *project, const char *name);

@@ -133,7 +133,9 @@ bool listing_copy_belongs_to(const struct store *s, const Pb__VolumeCopy *c, con
 	const struct store_object *stack = store_find_by_name(s, PB__KIND__KIND_STACK, stack_name);
 	sw_autofree char *original = member_name_before_keeping(c->name);
 	const Pb__Volume *v =
-		(const Pb__Volume *)store_find_by_name(s, PB__KIND__KIND_VOLUME, original);
+		(const Pb__Volume *)(store_find_by_name(s, PB__KIND__KIND_VOLUME, c->name)
+					     ?: store_find_by_name(s, PB__KIND__KIND_VOLUME,
+								   original));
 	sw_autofree char *dir = sw_asprintf(PROJECTS_DIR "/%s", stack_name);
 
 	for (size_t i = 0; stack != NULL && i < c->n_users; i++) {

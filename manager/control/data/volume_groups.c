@@ -255,8 +255,10 @@ void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	const Pb__VolumeGroup *g = find_followed_group(c->env.store, r);
 	sw_automsg Pb__VolumeStatusReply *reply = msg_new(&pb__volume_status_reply__descriptor);
 
-	if (!visible_to(&rights, PB__KIND__KIND_VOLUME_GROUP, g))
+	if (!visible_to(&rights, PB__KIND__KIND_VOLUME_GROUP, g)) {
+		reply->group = visible_outline_backup(&rights, g);
 		g = NULL;
+	}
 	if (g != NULL) {
 		volumes_describe(c->env.store, g, reply);
 		describe_progress(c, g, reply);

@@ -4,11 +4,15 @@
  */
 #include "manager/control/internal.h"
 
+#include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/scope/owner.h"
+#include "proto/container.h"
 #include "proto/data/held_data.h"
 #include "proto/data/volume_group.h"
+#include "proto/msg.h"
 #include "proto/standby/sync_state.h"
 
 #include <inttypes.h>
@@ -17,7 +21,8 @@ static bool is_name_taken(const struct store *s, const char *name)
 {
 	struct store_iter it = {0};
 
-	if (store_next_volume_copy(s, name, &(struct store_iter){0}) != NULL)
+	if (store_next_volume_copy(s, name, &(struct store_iter){0}) != NULL ||
+	    store_find_by_name(s, PB__KIND__KIND_VOLUME, name) != NULL)
 		return true;
 	for (const struct store_object *o; (o = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (held_data_find((const Pb__Node *)o, name) != NULL)
@@ -51,6 +56,20 @@ static int check_can_be_kept(const struct store_tx *tx, const char *volume, stru
 	return 0;
 }
 
+/* Kept data belongs to no project, unless a volume's record says so. */
+static void leave_to_project(struct control *c, struct store_tx *tx, const char *volume,
+			     const char *kept)
+{
+	sw_autofree char *project = owner_of_data(tx, volume);
+	Pb__Volume *v = msg_new(&pb__volume__descriptor);
+
+	v->id = sw_id_new(c->env.proposer.rand);
+	v->spec = msg_new(&pb__volume_spec__descriptor);
+	msg_set_str(&v->spec->name, kept);
+	msg_kv_set(&v->spec->labels, &v->spec->n_labels, STACK_LABEL, project ?: "");
+	store_tx_create(tx, PB__KIND__KIND_VOLUME, v);
+}
+
 int ctl_tx_for_volume_set_aside(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 				ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -63,9 +82,8 @@ int ctl_tx_for_volume_set_aside(struct control *c, struct store_tx *tx, const Pr
 	sw_autofree char *kept =
 		choose_kept_name(c->env.store, volume, &((Pb__IdReply *)reply)->id);
 
-	/* Kept data belongs to no project, so a limited operator may not make its record. */
 	if (c->writer != NULL && c->writer->is_scoped)
-		return 0;
+		leave_to_project(c, tx, volume, kept);
 	for (const Pb__VolumeCopy *copy;
 	     (copy = store_next_volume_copy(c->env.store, volume, &it)) != NULL;)
 		copies_record_unused(tx, kept, copy->node_id);

@@ -8,6 +8,7 @@
 #include "manager/control/internal.h"
 #include "manager/scope/gifts.h"
 #include "proto/adopt_record.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 
 /* ---- which objects ---- */
@@ -139,6 +140,43 @@ static void *outline_network(const Pb__Network *n)
 
 	copy->spec = copy_fields(&n->spec->base, "name driver attachable internal");
 	return copy;
+}
+
+static bool is_given_member(const struct rights *r, const Pb__GroupMember *m)
+{
+	for (size_t i = 0; i < r->n_projects; i++)
+		if (gifts_include_data(r->store, r->projects[i], m->name))
+			return true;
+	return false;
+}
+
+/* An error may name a neighbor's files. */
+static void hide_error(char **error)
+{
+	if (**error != 0)
+		msg_set_str(error, "a full operator can see why");
+}
+
+Pb__VolumeGroup *visible_outline_backup(const struct rights *r, const Pb__VolumeGroup *g)
+{
+	if (g == NULL || g->backup == NULL)
+		return NULL;
+	sw_automsg Pb__VolumeGroup *copy = copy_fields(&g->base, "id");
+
+	for (size_t i = 0; i < g->n_members; i++)
+		if (is_given_member(r, g->members[i]))
+			msg_add(&copy->members, &copy->n_members,
+				copy_fields(&g->members[i]->base, "name"));
+	copy->backup = copy_fields(&g->backup->base, "target run is_running error snapshot");
+	hide_error(&copy->backup->error);
+	for (size_t i = 0; i < g->backup->n_results; i++) {
+		Pb__BackupResult *result =
+			copy_fields(&g->backup->results[i]->base, "target run error snapshot");
+
+		hide_error(&result->error);
+		msg_add(&copy->backup->results, &copy->backup->n_results, result);
+	}
+	return copy->n_members > 0 ? take_ptr(&copy) : NULL;
 }
 
 /* A URL often holds a token, and a template a pager's key. */

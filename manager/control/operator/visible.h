@@ -15,3 +15,8 @@ int visible_find(const struct rights *r, Pb__Kind kind, const char *ref,
 /** Returns a copy of a visible object, with only what the caller may read. The caller frees it. */
 struct store_object *visible_copy(const struct rights *r, Pb__Kind kind,
 				  const struct store_object *object);
+/**
+ * For a group that the caller does not see. If its project has been given a member, returns what it needs
+ * to follow a backup, and otherwise NULL. `g` may be NULL. The caller frees the result.
+ */
+Pb__VolumeGroup *visible_outline_backup(const struct rights *r, const Pb__VolumeGroup *g);

@@ -1,0 +1,69 @@
+#!/bin/bash
+# Test: functional, 60 s
+# A project's key with a neighbor's volume and with data that it has set aside, and commands beside a service that has failed.
+# shellcheck disable=SC2016,SC2317
+set -uo pipefail
+LAB=${LAB:-keydata}
+# shellcheck source=tests/integration/lib.sh
+. "$(dirname "$(readlink -f "$0")")/../lib.sh"
+mkdir -p "$work_dir"/{shop,blog,wiki} && cd "$work_dir" || exit
+app='image: busybox, init: true, command: sleep 1d, network_mode: none'
+cat >blog/compose.yml <<YML
+services:
+  db: {$app, volumes: ["pictures:/pictures", "rows:/rows"]}
+volumes: {pictures: {}, rows: {}}
+YML
+cat >shop/compose.yml <<YML
+x-swarm-backup: {to: vault, cron: "@yearly", before: deploy}
+services:
+  web: {$app, environment: ["RELEASE=\${RELEASE:-1}"], volumes: ["files:/files", "blog_pictures:/pictures:ro"]}
+  app: {$app, volumes: ["notes:/notes"]}
+volumes: {files: {}, notes: {}, blog_pictures: {external: true}}
+YML
+cat >wiki/compose.yml <<YML
+services:
+  db: {$app, volumes: ["\${VOLUME:-old}:/data"]}
+  once: {image: busybox, network_mode: none, restart: "no", command: "false"}
+volumes: {old: {}, new: {}}
+YML
+with_key() { SWARM_CONTEXT=$work_dir/ci.ctx timeout 300 nsenter --net="/run/netns/swl-$LAB" "$@"; }
+ci() { with_key "$(<"$run_dir/bin")/swarmctl" "$@"; }
+
+start_lab 1 1
+ln -s "$(<"$run_dir/bin")/swarmctl" docker-compose
+make_cheap_repository "$work_dir/vault" "$work_dir/password"
+check "there is a target" ctl n1 backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
+check "the neighbor is deployed" laptop up -d -f blog/compose.yml
+check "it writes" laptop exec blog_db touch /pictures/cat /rows/secret
+check "the project gets a key" laptop operator create ci --project shop -o "$work_dir/ci.ctx"
+cd shop || exit
+check "and the neighbor's volume" laptop up -d --yes
+check "it writes too" laptop exec shop_app touch /notes/note
+
+echo "== before: deploy"
+export RELEASE=2
+check "the key deploys, with a backup" output_matches "This deploy is d[0-9]+ in the history of shop, with the backup" ci up -d
+RELEASE=3 check "which does not name the neighbor's other volume" output_lacks blog_rows ci up -d
+check "it can't cause a backup that counts as the neighbor's" output_matches "outside the context's project" not ci stack backup shop
+check "the key can't back up the neighbor's volume by itself" not ci volume backup --to vault blog_pictures
+check "nor list its other one" output_lacks blog_rows ci volume ls
+
+echo "== data that the key has set aside"
+check "down -v keeps the files" output_matches "swarmctl volume rm shop_notes.kept-1" with_key ../docker-compose down -v app
+check "a full operator sees them" output_matches shop_notes.kept-1 laptop stack data shop
+check "so does the key" output_matches shop_notes.kept-1 ci stack data shop
+check "the printed command works" ci volume rm shop_notes.kept-1
+check "they are gone" output_lacks shop_notes.kept-1 laptop volume ls
+
+echo "== a one-shot service that has failed before"
+cd ../wiki || exit
+check "the deploy reports it" not laptop up -d
+check "there is a row" laptop exec wiki_db touch /data/row
+check "and a backup" laptop stack backup --to vault wiki
+check "a restore succeeds, with a warning" output_matches "wiki_once had failed before this command" laptop stack restore --yes --from vault wiki
+check "so does its undo" laptop stack undo --yes wiki d1
+VOLUME=new check "the volume is renamed" laptop up -d --yes db
+check "a carry succeeds" laptop volume carry --yes wiki_old wiki_new
+check "and has brought the row" laptop exec wiki_db ls /data/row
+cd /
+finish_test
