@@ -2,11 +2,13 @@
 #include "cli/cmd/cmd.h"
 
 #include "base/clock.h"
+#include "base/id.h"
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/output/human.h"
 #include "cli/output/way_back.h"
+#include "proto/condition/problems.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
 #include "proto/msg_diff.h"
@@ -327,6 +329,31 @@ static int fetch_past(struct cli *cli, struct past *p, struct sw_error *err)
 	return cli_check_stack_is_in_scope(cli, name, err) ?: rc;
 }
 
+/* A restore or an undo has no entry until it has succeeded. The list is of use without this note. */
+static void warn_about_unfinished_change(struct cli *cli, const Pb__Stack *stack)
+{
+	Pb__Ref request = PB__REF__INIT;
+	struct sw_id_text id = sw_id_format(stack->id);
+	sw_automsg Pb__ExplainReply *reply = NULL;
+	struct sw_error ignored;
+
+	request.ref = id.text;
+	if (cli_call_rpc(cli, METHOD_Explain, &request.base, &reply, &ignored) != 0)
+		return;
+	for (size_t i = 0; i < reply->n_problems; i++) {
+		const Pb__Problem *p = reply->problems[i];
+		const struct problem_row *row = problem_find_row(p->code);
+
+		if (row != &problem_rows[PROBLEM_DATA_CHANGING] &&
+		    row != &problem_rows[PROBLEM_DATA_CHANGE_FAILED])
+			continue;
+		fprintf(stderr, "%s.", p->title);
+		for (size_t k = 0; k < p->n_details; k++)
+			fprintf(stderr, " %s", p->details[k]);
+		fputc('\n', stderr);
+	}
+}
+
 int cmd_stack_history(struct cli *cli, struct sw_error *err)
 {
 	/* The ID field is shown under the header GENERATION. */
@@ -342,6 +369,8 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 			       "--quiet lists only generations, so it can't be used with --all");
 	if (fetch_past(cli, &past, err) != 0)
 		return err->code;
+	if (past.stack != NULL && shows_entries(cli))
+		warn_about_unfinished_change(cli, past.stack);
 	sw_autojson json_t *rows = make_rows(&past);
 	bool has_data_column = count_entries(&past) > 0 || cli_flag_is_on(cli, "all");
 

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/condition/texts.h"
 
 /* A secret or config may be used in several stacks. */
 static const Pb__Service *next_candidate(const struct service_view *v, const Pb__JointUpdate *joint,
@@ -29,8 +30,8 @@ void program_return_others(struct service_view *v)
 
 	if (joint == NULL)
 		return;
-	sw_autofree char *reason = sw_asprintf(
-		"it was updated together with service %s, which failed", v->service->spec->name);
+	sw_autofree char *reason =
+		sw_asprintf(UPDATE_FOLLOWS_TEXT "%s, which failed", v->service->spec->name);
 
 	for (const Pb__Service *stored; (stored = next_candidate(v, joint, &it)) != NULL;) {
 		const Pb__Service *s = store_tx_get(v->tx, PB__KIND__KIND_SERVICE, stored->id);

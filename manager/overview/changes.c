@@ -1,7 +1,11 @@
-/* Names the restores, undos and promotions that are under way, since their commands may have ended. */
+/* Names the restores, undos and promotions that are under way or have failed, since their commands may have ended. */
 #include "base/mem.h"
+#include "manager/data/history.h"
 #include "manager/overview/survey.h"
+#include "manager/volumes/history_view.h"
 #include "manager/volumes/one_change.h"
+#include "proto/condition/texts.h"
+#include "proto/data/volume_group.h"
 
 static void add_change(struct survey *sv, const Pb__VolumeGroup *g)
 {
@@ -20,25 +24,84 @@ static void add_change(struct survey *sv, const Pb__VolumeGroup *g)
 	survey_add(sv, p);
 }
 
-static bool leads_change(const Pb__VolumeGroup *g)
+/* Whether the project has changed since then, is changing now, or is not deployed. */
+static bool has_moved_on(const struct store *s, const char *project, int64_t since_ms)
 {
-	return g->state != PB__GROUP_STATE__GROUP_STEADY && *g->operation->project != 0 &&
-	       g->operation->n_joint_ids > 0 && g->operation->joint_ids[0] == g->id;
+	const struct store_object *stack = store_find_by_name(s, PB__KIND__KIND_STACK, project);
+	const Pb__DataChange *last = history_find(s, project, 0);
+
+	return stack == NULL || stack->updated_ms > since_ms ||
+	       (last != NULL && last->created_ms > since_ms) ||
+	       store_next_changing_group(s, project, &(struct store_iter){0}) != NULL;
 }
 
-static const Pb__VolumeGroup *next_group(const struct survey *sv, struct store_iter *it)
+static void check_failure(struct survey *sv, const Pb__VolumeGroup *g)
 {
-	if (sv->only == NULL)
-		return (const Pb__VolumeGroup *)store_next(sv->store, PB__KIND__KIND_VOLUME_GROUP,
-							   it);
-	return sv->project != NULL ? store_next_changing_group(sv->store, sv->project, it) : NULL;
+	const Pb__GroupOperation *op = g->operation;
+
+	if (*op->error == 0 || operation_error_is_cancellation(op->error) ||
+	    has_moved_on(sv->store, op->project, g->state_ms))
+		return;
+	sw_autofree char *what = one_change_describe(g);
+	const Pb__DataChange *entry =
+		op->undoes != 0 ? history_find(sv->store, op->project, op->undoes) : NULL;
+	char *retry = entry != NULL ? history_view_advise_undo(sv->store, entry) : NULL;
+	Pb__Problem *p = problem_new(&problem_rows[PROBLEM_DATA_CHANGE_FAILED],
+				     &(struct problem_words){.project = op->project});
+
+	p->since_ms = g->state_ms;
+	problem_add_detail(p, "This was %s, which %s had begun. The data is as it was before.",
+			   what, *op->actor != 0 ? op->actor : "somebody");
+	problem_add_sentence(p, op->error);
+	if (retry != NULL)
+		problem_add_choice(p, "To try again", retry);
+	survey_add(sv, p);
+}
+
+static void check_group(struct survey *sv, const Pb__VolumeGroup *g)
+{
+	const Pb__GroupOperation *op = group_operation(g);
+
+	if (*op->project == 0 || op->n_joint_ids == 0 || op->joint_ids[0] != g->id ||
+	    !survey_has_project(sv, op->project))
+		return;
+	if (g->state != PB__GROUP_STATE__GROUP_STEADY)
+		add_change(sv, g);
+	else
+		check_failure(sv, g);
+}
+
+/* No index has the operations that have ended, so those are found through the subject's data. */
+static void check_subject(struct survey *sv)
+{
+	sw_auto(ordered_map) struct ordered_map groups = {0};
+	struct store_iter changing = {0};
+	const Pb__VolumeGroup *g;
+
+	while ((g = store_next_changing_group(sv->store, sv->project, &changing)) != NULL)
+		ordered_map_set(&groups, ordered_map_id_key(g->id), (void *)g);
+	for (size_t i = 0; i < sv->data.n_entries; i++) {
+		const Pb__VolumeCopy *c = store_next_volume_copy(sv->store, sv->data.entries[i].key,
+								 &(struct store_iter){0});
+
+		g = c != NULL ? store_volume_group(sv->store, c->group_id) : NULL;
+		if (g != NULL && group_operation(g)->n_joint_ids > 0 &&
+		    (g = store_volume_group(sv->store, g->operation->joint_ids[0])) != NULL)
+			ordered_map_set(&groups, ordered_map_id_key(g->id), (void *)g);
+	}
+	for (struct ordered_map_iter it = ordered_map_begin(&groups);
+	     (g = ordered_map_next(&it)) != NULL;)
+		check_group(sv, g);
 }
 
 void survey_changes(struct survey *sv)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__VolumeGroup *g; (g = next_group(sv, &it)) != NULL;)
-		if (leads_change(g))
-			add_change(sv, g);
+	if (sv->project != NULL)
+		check_subject(sv);
+	for (const struct store_object *o;
+	     sv->only == NULL &&
+	     (o = store_next(sv->store, PB__KIND__KIND_VOLUME_GROUP, &it)) != NULL;)
+		check_group(sv, (const Pb__VolumeGroup *)o);
 }

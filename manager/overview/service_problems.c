@@ -8,6 +8,7 @@
 #include "manager/store/completion.h"
 #include "manager/volumes/history_view.h"
 #include "proto/condition/task.h"
+#include "proto/condition/texts.h"
 #include "proto/data/volume_group.h"
 #include "proto/generation.h"
 #include "proto/local_data.h"
@@ -221,6 +222,8 @@ static const Pb__DataChange *find_recent_change(const struct survey *sv, const P
 	return NULL;
 }
 
+#define ONLY_RELEASE_LABEL "To return only the release, and keep the data as it is now"
+
 /* A program may refuse the files that it has been given, and no rollback brings its own back. */
 static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s,
 		       const Pb__DataChange *last)
@@ -239,9 +242,7 @@ static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__
 	bool has_new_release = change->n_backups > 0 || change->new_generation_id != 0;
 
 	if (has_new_release && strstr(problem->command, " rollback ") != NULL) {
-		problem_add_choice(problem,
-				   "To return only the release, and keep the data as it is now",
-				   sw_strdup(problem->command));
+		problem_add_choice(problem, ONLY_RELEASE_LABEL, sw_strdup(problem->command));
 		problem_set_next_step(problem,
 				      sw_asprintf("swarmctl service logs %s", s->spec->name));
 	}
@@ -373,6 +374,72 @@ static bool has_no_way_back(const struct store *store, uint64_t stack_id)
 	return true;
 }
 
+/* Returns a service that has the generation's update, and has not been rolled back or changed since. */
+static const Pb__Service *find_service_of_release(const struct store *store,
+						  const Pb__StackGeneration *g)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Service *s; (s = store_next_stack_service(store, g->stack_id, &it)) != NULL;)
+		if (!s->removing && !service_is_job(s) && s->update != NULL &&
+		    s->update->is_of_stack && s->update->started_ms >= g->created_ms &&
+		    s->update->state < PB__UPDATE_STATE__ROLLBACK_RUNNING)
+			return s;
+	return NULL;
+}
+
+/* An undo would set later writes aside, so this choice comes before it. */
+static void offer_rollback(const struct survey *sv, Pb__Problem *problem, const Pb__Service *s)
+{
+	const Pb__Stack *stack = store_stack(sv->store, s->stack_id);
+	const Pb__DataChange *change = find_recent_change(sv, s);
+	const Pb__StackGeneration *g = NULL;
+	struct store_iter it = {0};
+
+	while (stack != NULL && (g = store_next_generation(sv->store, stack->id, &it)) != NULL &&
+	       g->generation != stack->generation)
+		continue;
+	bool is_offered_undo =
+		change != NULL && change->kind == PB__DATA_CHANGE_KIND__CHANGE_DEPLOY;
+
+	if (g == NULL || (!g->failed && !is_offered_undo) || problem->can_roll_back)
+		return;
+	const Pb__Service *left = find_service_of_release(sv->store, g);
+
+	if (left == NULL || deploy_has_changed_data(sv->store, left))
+		return;
+	if (left != s)
+		problem_add_detail(problem, "%s still runs that release.", left->spec->name);
+	problem_add_choice(problem, ONLY_RELEASE_LABEL,
+			   sw_asprintf("swarmctl stack rollback %s", stack->name));
+}
+
+/* Returns the service whose failure has rolled this one back, or NULL. The caller frees the name. */
+static char *find_culprit(const Pb__Service *s)
+{
+	return s->update != NULL ? rollback_find_culprit(s->update) : NULL;
+}
+
+static void name_followers(const struct survey *sv, Pb__Problem *problem, const Pb__Service *failed)
+{
+	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(1 << 16);
+	struct store_iter it = {0};
+	size_t n = 0;
+
+	for (const Pb__Service *s;
+	     failed->stack_id != 0 &&
+	     (s = store_next_stack_service(sv->store, failed->stack_id, &it)) != NULL;) {
+		sw_autofree char *culprit = find_culprit(s);
+
+		if (culprit != NULL && sw_streq(culprit, failed->spec->name) &&
+		    n++ < PROBLEM_NAMES_MAX)
+			sw_buf_addf(&names, "%s%s", n > 1 ? ", " : "", s->spec->name);
+	}
+	if (n > 0)
+		problem_add_detail(problem, "Rolled back with it: %s%s.", sw_buf_str(&names),
+				   n > PROBLEM_NAMES_MAX ? " and more" : "");
+}
+
 /* A deploy that only leaves a service out makes no generation, so just the project's record shows it. */
 static bool was_left_out_since(const struct store *store, const Pb__Service *s,
 			       const Pb__StackGeneration *g)
@@ -447,7 +514,10 @@ static void check_service(struct survey *sv, const struct condition *c)
 	if (!s->removing && s->maintenance != NULL)
 		add_maintenance(sv, s);
 	check_owed_migration(sv, s);
-	if (f == NULL)
+	sw_autofree char *culprit = find_culprit(s);
+
+	/* One failure is one alert. `explain` still tells of each service that has followed it. */
+	if (f == NULL || (f->kind == FINDING_ROLLED_BACK && culprit != NULL && sv->only == NULL))
 		return;
 	if (f->task != NULL)
 		node = store_get(sv->store, PB__KIND__KIND_NODE, f->task->node_id);
@@ -463,6 +533,10 @@ static void check_service(struct survey *sv, const struct condition *c)
 
 	if (*problem->rollback_stack != 0 && deploy_has_changed_data(sv->store, s))
 		problem_look_before_rollback(problem, s);
+	if (f->kind == FINDING_ROLLED_BACK || is_paused_update(f))
+		name_followers(sv, problem, s);
+	if (!hints.has_no_way_back && (is_failure_of_release(f) || is_failure_of_program(f)))
+		offer_rollback(sv, problem, s);
 	advise_after_data_change(sv, problem, c, f);
 	survey_add(sv, problem);
 }

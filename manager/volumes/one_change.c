@@ -23,7 +23,7 @@ static uint64_t find_changed_stack(const struct store_change *c)
 
 static bool is_promotion(const Pb__VolumeGroup *g)
 {
-	return g->operation->undoes == 0 && !group_is_restoring(g);
+	return g->operation->undoes == 0 && g->operation->unpacker_id == 0;
 }
 
 char *one_change_describe(const Pb__VolumeGroup *g)

@@ -466,6 +466,15 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 			  "other changes of the project are refused. This raises no alert.",
 		 .remedy = "Wait for its end, or cancel it.", .is_remark = true,
 		 .raises_no_alert = true},
+	[PROBLEM_DATA_CHANGE_FAILED] = {"data-change-failed", ABOUT_PROJECT, SEVERITY(NOTICE),
+					KEY_BY_TITLE,
+					.title = "The data of {PROJECT} could not be replaced",
+					.next_step = "",
+					.cause = "A restore, an undo or a promotion has failed, so "
+						 "the project has the data that it had before.",
+					.remedy = "Remove the cause, and try again. Any later "
+						  "change of the project ends the problem too.",
+					.is_remark = true},
 	[PROBLEM_NEWER_IMAGE] =
 		{"newer-image", ABOUT_PROJECT, SEVERITY(NOTICE), KEY_BY_TITLE,
 		 .title = "A newer image exists for {PROJECT}",

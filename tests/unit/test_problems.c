@@ -262,9 +262,12 @@ static void begin_to_adopt(void)
 #define PENDING     "TASK shop -node_id state: TASK_PENDING message: waiting "
 #define ROUTE       "HTTP_SITE shop rules { host: \"a.example\" secure: true } "
 #define JOB(status) "SERVICE shop spec { mode: REPLICATED_JOB } job { " status " }"
-#define GROUP       "VOLUME_GROUP shop "
-#define STANDBY     GROUP "policy { standby_every_ms: 1000 } policy_ms: " AT_START " "
-#define MIRROR(ms)  "mirrors { node_id: n2 is_standby: true instant_ms: " ms " }"
+#define FAILED_RESTORE                                                                           \
+	"state_ms: 1000000500 operation { project: shop joint_ids: shop unpacker_id: n1 error: " \
+	"full }"
+#define GROUP      "VOLUME_GROUP shop "
+#define STANDBY    GROUP "policy { standby_every_ms: 1000 } policy_ms: " AT_START " "
+#define MIRROR(ms) "mirrors { node_id: n2 is_standby: true instant_ms: " ms " }"
 #define SYNC(more)                                                                \
 	GROUP "policy { sync_size: 1 } sync { standby_id: n2 state_ms: " AT_START \
 	      " generation: 2 " more " }"
@@ -432,6 +435,8 @@ static const struct problem_case {
 	{"data-changing", "The data of shop is being replaced", BY_TITLE, "shop",
 	 "VOLUME_GROUP g members { name: shop_a } state: GROUP_UNPACKING "
 	 "operation { project: shop joint_ids: g }"},
+	{"data-change-failed", "The data of shop could not be replaced", BY_TITLE, "shop shop_db",
+	 GROUP FAILED_RESTORE},
 	{"newer-image", "A newer image exists for shop", NOT_IN_0_4, "shop shop_db",
 	 "SERVICE shop spec { task { container { image: \"db:1@sha256:1\" } } }", move_the_tag},
 	{"node-down", "n2 is down", BY_NODES, "n2", DOWN("n2")},
@@ -795,6 +800,57 @@ static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(
 	tear_down();
 }
 
+static void a_release_that_crashes_later_is_offered_its_rollback_first(void **state)
+{
+	(void)state;
+	set_up();
+	apply("STACK shop generation: 2; STACK_GENERATION f stack_id: shop generation: 1 spec { };"
+	      "STACK_GENERATION g stack_id: shop generation: 2 spec { }; BACKUP_TARGET far spec { "
+	      "name: far_away }");
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
+	Pb__DataChange *e = history_need_entry(
+		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
+
+	msg_add(&e->backups, &e->n_backups,
+		msg_text_read(&pb__saved_point__descriptor, "target: far_away"));
+	commit(w, tx);
+	store_tx_free(tx);
+	apply("TASK shop restarting: true restarts: 7;"
+	      "SERVICE shop update { state: UPDATE_COMPLETED is_of_stack: true started_ms: "
+	      "1000000500 }");
+	sw_automsg Pb__OverviewReply *reply = status(/* as_leader */ false);
+
+	assert_int_equal(reply->problems[0]->n_choices, 2);
+	assert_string_equal(reply->problems[0]->choices[0]->command,
+			    "swarmctl stack rollback shop");
+	assert_string_equal(reply->problems[0]->choices[1]->command, "swarmctl stack undo shop d1");
+	tear_down();
+}
+
+static void a_failed_restore_is_an_alert_until_the_next_change(void **state)
+{
+	(void)state;
+	set_up();
+	apply(GROUP FAILED_RESTORE "; " GROUP "operation { error: \"it was canceled\" }");
+	store_alerts();
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_ALERT), 0);
+	apply(GROUP "operation { error: \"the disk is full\" }");
+	store_alerts();
+	const Pb__Alert *alert =
+		(const Pb__Alert *)store_next_after(w->store, PB__KIND__KIND_ALERT, 0);
+
+	assert_non_null(alert);
+	assert_non_null(strstr(alert->problem->details[0], "This was a restore"));
+	assert_string_equal(alert->problem->details[1], "The disk is full.");
+	apply("STACK blog generation: 2");
+	store_alerts();
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_ALERT), 1);
+	apply("STACK shop generation: 2");
+	store_alerts();
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_ALERT), 0);
+	tear_down();
+}
+
 static void a_rollback_is_advised_only_if_it_has_a_target(void **state)
 {
 	(void)state;
@@ -917,6 +973,8 @@ int main(void)
 		cmocka_unit_test(a_late_backup_follows_the_state_of_its_node),
 		cmocka_unit_test(an_update_that_has_lost_its_old_task_is_an_outage_within_seconds),
 		cmocka_unit_test(a_rollback_that_would_hide_data_is_no_next_step),
+		cmocka_unit_test(a_release_that_crashes_later_is_offered_its_rollback_first),
+		cmocka_unit_test(a_failed_restore_is_an_alert_until_the_next_change),
 		cmocka_unit_test(a_rollback_is_advised_only_if_it_has_a_target),
 		cmocka_unit_test(a_resumed_update_still_belongs_to_its_deploy),
 		cmocka_unit_test(a_restore_is_the_next_step_only_while_no_copy_can_be_reached),

@@ -2,6 +2,7 @@
 // with: lib/msg_text.c
 /* Tests that a program's services, and its secrets, succeed or return together. */
 #include "manager/data/release_spec.h"
+#include "manager/overview/overview.h"
 #include "proto/service_state.h"
 #include "tests/unit/data_fixture.h"
 
@@ -298,6 +299,54 @@ static void a_guard_goes_only_once_the_release_has_succeeded(void **state)
 	assert_int_equal(count_guards(), 0);
 }
 
+/* Returns the problems of `status` as text. It lasts until the next request. */
+static const char *status(void)
+{
+	struct overview *o =
+		overview_new(w->store, &(Pb__OverviewRequest)PB__OVERVIEW_REQUEST__INIT);
+	sw_automsg Pb__OverviewReply *reply =
+		overview_build_reply(o, &(struct overview_context){w->now_ms}, SIZE_MAX);
+
+	sw_buf_reset(&said);
+	for (size_t i = 0; i < reply->n_problems; i++) {
+		const Pb__Problem *p = reply->problems[i];
+
+		remember(&p->title, 1);
+		remember(p->details, p->n_details);
+		for (size_t k = 0; k < p->n_choices; k++)
+			remember(&p->choices[k]->command, 1);
+	}
+	overview_free(o);
+	return sw_buf_str(&said);
+}
+
+static void status_blames_the_service_that_has_failed(void **state)
+{
+	(void)state;
+	release(APP("app:1"));
+	up(APP("app:2"));
+	crash("worker");
+	let_seconds_pass(8);
+	assert_has(status(), "shop_worker was rolled back");
+	assert_has(status(), "Rolled back with it: shop_web.");
+	assert_lacks(status(), "shop_web was rolled back");
+	assert_lacks(status(), "stack rollback shop\n");
+}
+
+static void status_offers_a_rollback_while_a_failed_release_runs(void **state)
+{
+	(void)state;
+	release(APP("app:1") RUN("files", "app:1", "", ROWS));
+	up(APP("app:2") RUN("files", "app:2", "", ROWS));
+	crash("web");
+	let_seconds_pass(8);
+	assert_has(status(), "shop_files still runs that release");
+	assert_has(status(), "swarmctl stack rollback shop\n");
+	assert_int_equal(try_roll_back(), 0);
+	let_seconds_pass(8);
+	assert_lacks(status(), "stack rollback shop\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -315,6 +364,8 @@ int main(void)
 		TEST(a_failed_secret_update_returns_the_earlier_content),
 		TEST(so_does_a_failed_deploy_unless_another_program_has_the_new),
 		TEST(a_guard_goes_only_once_the_release_has_succeeded),
+		TEST(status_blames_the_service_that_has_failed),
+		TEST(status_offers_a_rollback_while_a_failed_release_runs),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
