@@ -32,8 +32,15 @@ plan_key() { call_dashboard writable Undo "$(undo_request "$1")" | grep -oP '"ke
 check_undo() {
 	local stale_key
 	mkdir "$work_dir/notes" && echo secret >"$work_dir/password"
-	echo '{services: {app: {image: busybox, init: true, command: sleep 1d, volumes: ["data:/data"]}}, volumes: {data: {}}}' \
-		>"$work_dir/notes/compose.yml"
+	cat >"$work_dir/notes/compose.yml" <<'YML'
+services:
+  app:
+    image: busybox
+    command: [sh, -c, 'trap "[ -e /slow ] && sleep 12; exit" TERM; sleep 1d & wait']
+    stop_grace_period: 1m
+    volumes: ["data:/data"]
+volumes: {data: {}}
+YML
 	check "a project with data is deployed" with_context ann up -d -f "$work_dir/notes/compose.yml"
 	check "a target is created" with_context ann backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
 	check "a note is written" write_note first
@@ -53,7 +60,18 @@ check_undo() {
 		with_context ann volume restore --yes --from vault notes_data
 	check "so the plan is out of date" output_matches SW_ECONFLICT call_dashboard writable Undo "$(undo_request 1 "$stale_key")"
 	check "nothing has been undone so far" output_is first read_note
-	check "a new plan is carried out" output_matches '"new_number":3' call_dashboard writable Undo "$(undo_request 1 "$(plan_key 1)")"
+	check "the next stop takes a while" with_context ann exec notes_app touch /slow
+	check "another page opens" start_dashboard doomed ann --write
+	local doomed_pid=${background_pids[-1]}
+	call_dashboard doomed Undo "$(undo_request 1 "$(plan_key 1)")" >/dev/null 2>&1 &
+	local caller_pid=$!
+	check "its undo shows in the status" within 20 output_matches "This is the undo of d1" despite_alerts with_context viewer status
+	kill -KILL "$doomed_pid"
+	wait "$doomed_pid" "$caller_pid" 2>/dev/null
+	unset 'background_pids[-1]'
+	check "and in the history" output_matches "This is the undo of d1" with_context viewer stack history --all notes
+	check "the first page learns of it" output_matches "d1 is being undone already" call_dashboard writable Undo "$(undo_request 1)"
+	check "and follows it to its end" output_matches '"new_number":3' call_dashboard writable Undo "$(undo_request 1 "$(plan_key 1)")"
 	check "the later note is back" within 20 output_is second read_note
 	check "the project goes" with_context ann down -p notes
 	check "its history stays" output_matches "d3 .* ann +undoes d1; returned notes_data" with_context viewer stack history --all notes

@@ -4,7 +4,7 @@
  * are started. Instead, each task is immediately reported as running. To make a task fail, set
  * BROKEN=1 as its first environment variable. With CRASHING=1, it instead exits and awaits its
  * eighth restart. SIGUSR1 stops the heartbeats of one node. SIGUSR2 makes a node join, whose
- * processor is full, and ends a backup of the volume shop_data.
+ * processor is full, and ends a backup of the volume shop_data. SIGHUP has an undo of shop fail.
  *
  *	fake_cluster SOCKET NODES ZONES
  *
@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/control.h"
+#include "manager/data/copies.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
 #include "proto/format_version.h"
@@ -223,11 +224,39 @@ static void end_backup(void)
 	commit_with_events(tx);
 }
 
+static void fail_undo(void)
+{
+	struct store_tx *tx = store_tx_new(cluster.store, sw_wall_ms());
+	Pb__VolumeGroup *g = msg_new(&pb__volume_group__descriptor);
+	Pb__GroupMember *m = msg_new(&pb__group_member__descriptor);
+	Pb__GroupOperation *op = g->operation = msg_new(&pb__group_operation__descriptor);
+
+	g->id = sw_id_new(&cluster.rand);
+	g->primary_id = 1;
+	g->state_ms = sw_wall_ms();
+	msg_set_str(&m->name, "shop_data");
+	msg_add(&g->members, &g->n_members, m);
+	op->joint_ids = sw_memdup(&g->id, sizeof g->id);
+	op->n_joint_ids = 1;
+	op->undoes = 7;
+	msg_set_str(&op->project, "shop");
+	msg_set_str(&op->actor, "ann");
+	msg_set_str(&op->error, "the disk is full");
+	copies_record_unused(tx, m->name, g->primary_id)->group_id = g->id;
+	store_tx_create(tx, PB__KIND__KIND_VOLUME_GROUP, g);
+	SW_ASSERT(apply_tx(tx, NULL) == 0);
+	store_tx_free(tx);
+}
+
 static void cluster_on_signal(uv_signal_t *s, int signum)
 {
 	(void)s;
 	if (signum == SIGUSR1) {
 		cluster.silent_node_id = NODE_ID_TO_SILENCE;
+		return;
+	}
+	if (signum == SIGHUP) {
+		fail_undo();
 		return;
 	}
 	cluster.busy_node_id = join_node();
@@ -283,7 +312,7 @@ int main(int argc, char **argv)
 	struct rpc_server *server;
 	struct sw_timer tick;
 	struct sw_error err;
-	uv_signal_t sigusr1_handle, sigusr2_handle;
+	uv_signal_t sigusr1_handle, sigusr2_handle, sighup_handle;
 	uint64_t n_zones;
 
 	if (argc != 4 || !sw_parse_u64(argv[2], 1000000, &cluster.n_nodes) ||
@@ -309,6 +338,8 @@ int main(int argc, char **argv)
 	uv_signal_start(&sigusr1_handle, cluster_on_signal, SIGUSR1);
 	uv_signal_init(env.loop, &sigusr2_handle);
 	uv_signal_start(&sigusr2_handle, cluster_on_signal, SIGUSR2);
+	uv_signal_init(env.loop, &sighup_handle);
+	uv_signal_start(&sighup_handle, cluster_on_signal, SIGHUP);
 	puts("ready");
 	fflush(stdout);
 	return uv_run(env.loop, UV_RUN_DEFAULT);

@@ -135,7 +135,9 @@ async function testProjectHeading(page) {
 		ctl('up', '-d', '-f', `${dir}/compose.yml`);
 		await page.clickButton('Undo');
 		await page.waitForVisible('dialog', /Generation 2, which ann deployed.*The plan was out of date/);
-		await confirmDialog(page, 'Undo');
+		await page.clickButton('Undo');
+		await page.waitForVisible('dialog', /To take this back.*swarmctl stack undo blog d2/);
+		await page.clickButton('Close');
 		await page.waitForVisible('.generations tr', /3, d2.*undoes d1/);
 		await page.waitForVisible('.generations tr', /d1.*It can't be undone: d2 has undone it already/);
 		await page.waitForVisible('.generations', '<img src=x onerror=alert(1)>');

@@ -26,6 +26,27 @@ HELPERS = """
     var press = (selector, text = '') =>
         all(selector).find(element => element.textContent.startsWith(text) && element.ariaSelected !== 'true')?.click();
 """
+# The simulated nodes have no data, so this answers the page's calls of Undo. The confirmed one ends with endUndo().
+OPEN_UNDO = """
+    window.undoIsOpen ??= import('/undo.js').then(({ undoEntry }) => {
+        const send = WebSocket.prototype.send;
+        WebSocket.prototype.send = function (text) {
+            const { id, call, message } = JSON.parse(text);
+            const answer = () => [{ message: { text: 'A plan', key: '1', new_number: 8 } }, { end: {} }]
+                .forEach(frame => this.onmessage({ data: JSON.stringify({ id, ...frame }) }));
+            call !== 'Undo' ? send.call(this, text) : message.key ? window.endUndo = answer : answer();
+        };
+        undoEntry('shop', 7);
+    })
+"""
+CHANGE_IMAGE = """
+    window.change ??= import('/cluster.js').then(async ({ call, getObject }) => {
+        const { id, spec } = await getObject('KIND_SERVICE', 'shop_young');
+        spec.task.container.image = 'app:2';
+        await call('ServiceUpdate', { id, spec });
+        window.hasNewImage = true;
+    }), window.hasNewImage
+"""
 # Each is: what it shows, the window's width, a script, and a pattern that the script's whole value must match.
 CHECKS = [
     ("the services appear", DESKTOP, "[texts('.service .name'), all('.cell .block.running').length]",
@@ -56,6 +77,24 @@ CHECKS_WITH_WRITE = [
     ("a page that may write offers changes", PHONE,
      "press('.service[aria-selected=false]', 'shop_young'), texts('.page-header button, #details button')",
      r"Deploy…\|read-write\|.*\|command\|.*\|Scale…"),
+    ("a generation that still runs is current", DESKTOP,
+     "press('[role=tab]', 'versions'), texts('.generations td:last-child')", "current"),
+    ("a failed undo is an alert", DESKTOP, "texts('.alert-box')",
+     r".*The data of shop could not be replaced.*This was the undo of d7, which ann had begun.*The disk is full\..*"),
+    ("and shows under Versions", DESKTOP, "texts('.unfinished')",
+     r"The data of shop could not be replaced\. This was the undo of d7.* The disk is full\."),
+    ("an undo's plan can be canceled", DESKTOP, f"{OPEN_UNDO}, texts('dialog .undo-plan, dialog .footer > button')",
+     r"A plan\|Cancel\|Undo"),
+    ("a running one can't, by this button", DESKTOP,
+     "press('dialog .primary'), texts('dialog [role=status], dialog .footer > button')",
+     r"The undo is under way.*swarmctl stack restore --cancel shop.*\|Close\|Undo"),
+    ("its success says how to take it back", DESKTOP, "window.endUndo(), texts('dialog')",
+     r".*shop has the data from before d7 again\.To take this back.*swarmctl stack undo shop d8.*Close"),
+    ("a service gets another image", DESKTOP, f"press('dialog button', 'Close'), {CHANGE_IMAGE}", "true"),
+    ("then its generation is not current", DESKTOP, "texts('.generations .bad, .generations td:last-child')",
+     r"It no longer runs in young\.\|changed since"),
+    ("and the heading says so", DESKTOP, "texts('[data-project=shop] .deploy')",
+     r".*\(generation 1\)\. It no longer runs in 1 service\."),
 ]
 
 
@@ -157,6 +196,7 @@ def main():
         subprocess.run([*swarmctl, "stack", "deploy", "-d", "--resolve-image", "never", "-c", "-", "shop"],
                        input=json.dumps(STACK), text=True, check=True)
         manager.send_signal(signal.SIGUSR2)
+        manager.send_signal(signal.SIGHUP)
         with running(*swarmctl, "dashboard") as read_only, running(*swarmctl, "dashboard", "--write") as writable:
             check_pages({first_line(read_only): CHECKS, first_line(writable): CHECKS_WITH_WRITE}, directory)
 

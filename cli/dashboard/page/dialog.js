@@ -54,9 +54,10 @@ export const renderPlanItem = (name, changes, effect) =>
  * Shows a change, and applies it when the user confirms. `verb` is the label of the confirmation button, and
  * `command()` returns the equivalent command line. `plan(signal)` resolves to { title, body, apply }, a preview of the
  * change. `apply` is a function that makes the change; it is missing if there is nothing to do. The plan is recomputed
- * whenever the user edits the optional `form`, and after `apply` fails.
+ * whenever the user edits the optional `form`, and after `apply` fails. If `apply` resolves to { outcome }, the
+ * dialog shows that instead of closing. Set `goesOn` if closing the dialog does not stop `apply`.
  */
-export function proposeChange({ title, verb, command, form, plan }) {
+export function proposeChange({ title, verb, command, form, plan, goesOn }) {
 	const body = html('div'), errorSlot = html('div.full-width'), readOnlyNote = html('p.full-width.muted'),
 		commandSlot = html('div.command-slot');
 	const confirmButton = button(verb, applyPlan, { class: 'primary' });
@@ -95,9 +96,13 @@ export function proposeChange({ title, verb, command, form, plan }) {
 		const applyPromise = apply(signal);
 
 		setApplyFunction(null);
+		setChildren(errorSlot);
+		if (goesOn) // even after an error, which may be that of a lost connection
+			setText(confirmButton.previousElementSibling, 'Close');
 		try {
-			await applyPromise;
-			dialog.close();
+			const { outcome } = await applyPromise ?? {};
+
+			outcome ? showDialog(title, outcome) : dialog.close();
 		} catch (error) {
 			setChildren(errorSlot, errorElement(error.code === 'SW_ECONFLICT'
 				? { message: 'The plan was out of date. Please review the new one.' }

@@ -3,11 +3,12 @@
 // own addresses. The services that have no project are kept under the name ''.
 import { call, cluster, getObject, stream, subscribe } from './cluster.js';
 import { dataChanged, html, setChildren } from './dom.js';
-import { formatDayAndTime, formatDuration, stripPrefix } from './text.js';
+import { formatCount, formatDayAndTime, formatDuration, stripPrefix } from './text.js';
 
 /**
  * @typedef {{ text: string, url?: string, service?: string, label?: string }} Address - `label` is for the service's row
- * @typedef {{ generation: number, created_ms: number, actor: string, commit: string, failed: boolean }} Deploy
+ * @typedef {{ generation: number, created_ms: number, actor: string, commit: string, failed: boolean,
+ *   departed: string[] }} Deploy
  * @typedef {{ name: string, kind: string, node: string, users: string[], backup_ms: number }} DataItem
  * @typedef {{ addresses: Address[], deploy?: Deploy, wasUpdating?: boolean, data: DataItem[] }} Facts
  * @typedef {{ element: HTMLElement, facts?: Facts, error?: string, versions?: string, fetchedMs: number }} Project
@@ -118,7 +119,7 @@ async function fetchFacts(name, earlier) {
 
 	return {
 		addresses: await fetchAddresses(stackId),
-		deploy: deploy && { ...deploy, spec: undefined },
+		deploy: deploy && { ...deploy, spec: undefined, departed: (await getObject('KIND_STACK', stackId)).departed ?? [] },
 		wasUpdating: rows.some(row => row.updating),
 		data: (await call('DataList', { stack: name })).items,
 	};
@@ -161,12 +162,13 @@ const addressElement = ({ text, url }) => /^https?:\/\/[\w.:[\]-]+(\/\S*)?$/.tes
 	: html('span.address', text);
 
 /** @type {(deploy: Deploy) => HTMLElement} */
-function deployElement({ generation, created_ms: createdMs, actor, commit, failed }) {
+function deployElement({ generation, created_ms: createdMs, actor, commit, failed, departed }) {
 	const shortCommit = commit.slice(0, 12) + (commit.endsWith('-dirty') ? ' with uncommitted changes' : '');
 
 	return html('p.deploy', { title: formatDayAndTime(createdMs) },
 		`Deployed ${ago(createdMs)}`, actor && ` by ${actor}`, commit && `, from commit ${shortCommit}`,
-		` (generation ${generation}).`, failed && html('span.bad', ' That deploy failed.'));
+		` (generation ${generation}).`, failed && html('span.bad', ' That deploy failed.'),
+		departed.length > 0 && html('span.bad', ` It no longer runs in ${formatCount(departed.length, 'service')}.`));
 }
 
 /**

@@ -82,6 +82,11 @@ function historyRows(generations, departed, items, signal) {
 	].sort(([a], [b]) => b - a).map(([, row]) => row));
 }
 
+/** A restore or an undo that is under way, or has failed, has no entry. */
+const unfinishedChanges = stack => cluster.overview.problems
+	.filter(({ code, name }) => name === stack && ['data-changing', 'data-change-failed'].includes(code))
+	.map(({ title, details }) => [`${title}.`, ...details].join(' '));
+
 async function fetchEntries(stack, signal) {
 	return (await call('StackHistory', { stack }, signal)).items;
 }
@@ -115,13 +120,14 @@ export async function versionsPane(pane, { id }, signal) {
 
 	async function draw(versions) {
 		const stack = serviceRow(id)?.heading.group, items = stack ? await fetchEntries(stack, signal) : [];
+		const notes = unfinishedChanges(stack);
 
 		if (dataChanged(pane, [versions, items]))
-			setChildren(pane, await versionHistory(id, items, signal));
+			setChildren(pane, notes.map(note => html('p.bad.unfinished', note)), await versionHistory(id, items, signal));
 	}
 
 	async function refresh() {
-		const versions = String([serviceRow(id)?.generation, serviceRow(id)?.version]);
+		const row = serviceRow(id), versions = String([row?.generation, row?.version, unfinishedChanges(row?.heading.group)]);
 
 		if (isBusy || (versions === seenVersions && Date.now() < dueMs))
 			return;
