@@ -204,13 +204,7 @@ int joint_follow_run(struct joint_follow *f, struct sw_error *err)
 	if (f->status == NULL)
 		return rc;
 	const Pb__GroupOperation *op = f->status->group->operation;
-	const Pb__DataChange *entry = f->status->change != NULL ? f->status->change->entry : NULL;
 
-	for (size_t i = 0; entry != NULL && i < entry->n_owed_migrations; i++)
-		reporter_warn(f->out,
-			      "the migration %s has not completed on this data. It was not "
-			      "started, and the next \"swarmctl up\" runs it",
-			      entry->owed_migrations[i]);
 	for (size_t i = 0; rc == 0 && i < op->n_joint_ids; i++)
 		if (op->joint_ids[i] != f->group_id)
 			rc = follow_group(f, op->joint_ids[i], /* operation_id */ 0, err);

@@ -95,12 +95,11 @@ static void pass_over(Pb__Service *s, int64_t now_ms)
 	s->dependencies_met = true;
 }
 
-char **migrations_follow_data(struct store_tx *tx, const Pb__Stack *stack,
-			      const Pb__MigrationList *done)
+void migrations_follow_data(struct store_tx *tx, const Pb__Stack *stack,
+			    const Pb__MigrationList *done)
 {
 	const struct store *store = store_tx_get_store(tx);
 	struct store_iter it = {0};
-	char **lacked = NULL;
 
 	for (const Pb__Service *stored;
 	     (stored = store_next_stack_service(store, stack->id, &it)) != NULL;) {
@@ -116,8 +115,6 @@ char **migrations_follow_data(struct store_tx *tx, const Pb__Stack *stack,
 			continue;
 		s->job->is_owed = done != NULL ? !has_key(done, key_of(store, s))
 					       : s->job->is_owed || was_cut_short;
-		if (s->job->is_owed)
-			lacked = sw_strv_add(lacked, s->spec->name);
 	}
 	if (done != NULL && (done->n_keys > 0 || stack->migrated != NULL)) {
 		Pb__Stack *edited = store_tx_edit(tx, PB__KIND__KIND_STACK, stack->id);
@@ -125,5 +122,4 @@ char **migrations_follow_data(struct store_tx *tx, const Pb__Stack *stack,
 		msg_cleanup(&edited->migrated);
 		edited->migrated = msg_clone_of(Pb__MigrationList, done);
 	}
-	return lacked;
 }

@@ -12,7 +12,7 @@ Pb__MigrationList *migrations_list(const struct store *s, const Pb__Stack *stack
 void migrations_remember(const struct store *s, Pb__Stack *stack);
 /**
  * Call this when the stack gets other data, on which `done` have completed. That is NULL if unknown. No migration
- * then runs before the next deploy. Returns the names of those that the data lacks, which the caller frees.
+ * then runs before the next deploy. That deploy runs those which the data lacks.
  */
-char **migrations_follow_data(struct store_tx *tx, const Pb__Stack *stack,
-			      const Pb__MigrationList *done);
+void migrations_follow_data(struct store_tx *tx, const Pb__Stack *stack,
+			    const Pb__MigrationList *done);

@@ -165,22 +165,6 @@ static void resume_updates(const struct group_view *v)
 					      v->now_ms);
 }
 
-/* The services are still held, so no job has begun a run with the release that came for the data. */
-static void settle_migrations(const struct group_view *v, const struct history_change *change)
-{
-	const Pb__Stack *stack = project_find_deployed(v->tx, change->project);
-	sw_autostrv char **owed =
-		stack != NULL ? migrations_follow_data(v->tx, stack, v->g->operation->migrated)
-			      : NULL;
-
-	if (owed == NULL)
-		return;
-	Pb__DataChange *entry = history_need_entry(v->tx, change);
-
-	for (char **name = owed; *name != NULL; name++)
-		msg_add_str(&entry->owed_migrations, &entry->n_owed_migrations, *name);
-}
-
 static void switch_all(const struct group_view *v, const struct row_set *parts)
 {
 	const struct history_change change = operation_describe_change(v->g);
@@ -202,7 +186,11 @@ static void switch_all(const struct group_view *v, const struct row_set *parts)
 	if (!is_restore && v->g->operation->undoes == 0)
 		return;
 	resume_updates(v);
-	settle_migrations(v, &change);
+	const Pb__Stack *stack = project_find_deployed(v->tx, change.project);
+
+	/* The services are still held, so no job has begun a run with the release that came for the data. */
+	if (stack != NULL)
+		migrations_follow_data(v->tx, stack, v->g->operation->migrated);
 }
 
 static void stop_and_switch(struct group_view *v, const struct row_set *parts)

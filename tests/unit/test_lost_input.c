@@ -143,8 +143,8 @@ static void a_variable_that_empties_nothing_is_no_risk(void **state)
 		DB_WITH("environment: {B: '${N:-1}'}") "\nx-unused: '${PW}'",
 		DB_WITH("environment: {A: '${PW}'}") "\n---\n" DB_WITH(
 			"environment: {A: '${N:-1}'}"),
-		"services: {db: {image: 'app:${N:-1}'}, tool: {image: app, profiles: [a], command: "
-		"$PW}}",
+		("services: {db: {image: 'app:${N:-1}'}, tool: {image: app, profiles: [a], "
+		 "command: $PW}}"),
 	};
 
 	(void)state;
