@@ -21,6 +21,11 @@ def describe(files: Files) -> str:
     return " ".join(sorted(files, key=lambda name: (len(name), name))) or "nothing"
 
 
+def is_anonymous(name: str) -> bool:
+    """Such a volume gets another name with each new service, so the rules know it only by its place."""
+    return name.startswith("anon-")
+
+
 class Finding(NamedTuple):
     rule: int
     text: str
@@ -44,6 +49,13 @@ class Mount(NamedTuple):
     def refuses(self, files: Files) -> bool:
         found = stamp(files)
         return None not in (found, self.version) and (found > self.version if self.migrates else found != self.version)
+
+
+class Job(NamedTuple):
+    """The deployed migration job."""
+    service_id: str
+    version: int
+    volume: str
 
 
 class Member(NamedTuple):

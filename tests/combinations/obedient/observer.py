@@ -1,19 +1,26 @@
 """Looks at the site after each command, and hands what it sees to the rules."""
 import json
+import re
 import time
 from collections import Counter
 from collections.abc import Iterable
+from dataclasses import replace
 
 from lab import polls
 
-from .facts import Files, Finding, Mount, Snapshot, rows
+from . import neighbor
+from .facts import Files, Finding, Job, Mount, Snapshot
 from .history import History
 from .programs import find_running, list_files, read_disks, read_identities
-from .project import SERVICES, Project
+from .project import SERVICES, SHARED_VOLUME, Project
 from .retention import NO_POLICY, Policies, Policy, judge_first_backups, judge_removals, never_end, never_lower
 from .site import Site
-from .undos import Moment, judge_pins
+from .undos import Moment, judge_pins, list_undone_backups
 from .writes import Writes, list_refused
+
+
+def image_version(spec: dict) -> int:
+    return int(re.findall(r"stand-in-\w+:(\d+)", spec["TaskTemplate"]["ContainerSpec"]["Image"])[0])
 
 
 class Observer:
@@ -22,9 +29,12 @@ class Observer:
         self.findings: list[tuple[int, Finding]] = []  # each with the number of its step
         self.writes = Writes()
         self.history = History(site)
-        self.undos: Counter[str] = Counter()  # by their outcome
+        self.counts: Counter[str] = Counter()  # of undos by their outcome, and of other rare events
         self.releases: list[Project] = []  # each version of the file that the user has had
         self.deployed: dict[str, Project] = {}  # by service
+        self.caches: list[str] = []  # the deployed services with an anonymous volume
+        self.job: Job | None = None
+        self.write_times: dict[str, float] = {}  # by row
         self.in_force = [Policies()]  # since the last look at the repository
         self.policy_at: dict[str, Policy] = {}  # by the place at which the data is mounted
         self.snapshots: list[Snapshot] = []
@@ -53,15 +63,28 @@ class Observer:
     def capture(self) -> Moment:
         lab = self.site.lab
         processes = {service: str(root) for service, root in find_running(lab).items()}
-        return Moment(read_disks(lab), read_identities(lab), self.deployed, processes)
+        return Moment(read_disks(lab), read_identities(lab), self.deployed, processes, self.read_caches(), self.job,
+                      self.site.now())
+
+    def read_caches(self) -> dict[str, Files]:
+        return {f"/{name}": list_files(root / name) for name, root in find_running(self.site.lab).items()
+                if name in self.caches}
 
     def read_services(self, sent: Project | None, goes_back: bool) -> None:
         """sent is the file that the command has read, if it has read one."""
         ids = self.site.query("service", "ls", "-q").split()
         services = json.loads(ids and self.site.query("service", "inspect", *ids) or "[]")
-        specs = [service["Spec"] for service in services]
-        deployed = {spec["Name"].split("_")[1]: self.releases[int(spec["Labels"]["release"])] for spec in specs
-                    if "release" in spec["Labels"] and spec["Name"].split("_")[1] in SERVICES}
+        deployed, self.caches, self.job = {}, [], None
+        for service_id, spec in ((service["ID"], service["Spec"]) for service in services):
+            name = spec["Name"].partition("_")[2]
+            if name in SERVICES and "release" in spec["Labels"]:
+                file = self.releases[int(spec["Labels"]["release"])]
+                # `service update` changes the image, and leaves the label.
+                deployed[name] = replace(file, app_version=image_version(spec)) if name == "app" else file
+            elif name == "migrate":
+                self.job = Job(service_id, image_version(spec), spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"])
+            elif re.fullmatch(r"cache\d*", name):
+                self.caches.append(name)
         has_changed, self.deployed = deployed != self.deployed, deployed
         if deployed and (has_changed or sent):
             self.update_policies({*deployed.values(), *filter(None, [sent])}, goes_back)
@@ -76,6 +99,8 @@ class Observer:
         for name, mount in self.mounts().items():
             of_data[name] = settle(frozenset(file.keep_at(mount.place) for file in files), before.of_data.get(name),
                                    self.policy_at.get(mount.place))
+        if SHARED_VOLUME in of_data:  # a policy covers the whole group
+            of_data |= dict.fromkeys(neighbor.MOUNTS, of_data[SHARED_VOLUME])
         self.policy_at = {mount.place: of_data[name] for name, mount in self.mounts().items()}
         own = settle(frozenset(file.keep for file in files), before.of_projects.get(project), before.of_projects.get(project))
         self.in_force.append(Policies(of_data, before.of_projects | {project: own}))
@@ -87,10 +112,11 @@ class Observer:
         for elapsed in polls(lambda: "the programs"):
             running, refused = find_running(self.site.lab), self.refused()
             hopeless = {*refused, *(mount.place for mount in self.mounts().values() if mount.fails)}
-            if elapsed > patience_s or all(name in running or f"/{name}" in hopeless for name in self.deployed):
+            if elapsed > patience_s or all(name in running or f"/{name}" in hopeless for name in [*self.deployed, *self.caches]):
                 break
         return {mount.place: list_files(running[service] / mount.place[1:]) for service, file in self.deployed.items()
-                if service in running for mount in file.mounts(service).values() if mount.place not in refused}
+                if service in running for mount in file.mounts(service).values() if mount.place not in refused
+                } | self.read_caches()
 
     def write(self, service: str, place: str, written: Iterable[str]) -> None:
         """Writes through the program's own mounts, if it runs."""
@@ -100,20 +126,20 @@ class Observer:
                 (root / place[1:] / row).write_text(f"{row}\n")
             except OSError:
                 return
-            self.writes.acknowledge(place, [row])
+            if service == neighbor.NAME:  # rule 9 says what it must go on seeing
+                self.writes.owed.add(row)
+            else:
+                self.writes.acknowledge(place, [row])
+            self.write_times[row] = self.site.now()
             self.site.lab.log(f"{service} has written {row} to {place}")
-
-    def wait_until_folder_is_known(self) -> None:
-        """A node notices the first write to a sent folder only at its next scan, and a person is not that quick."""
-        for name in (name for name in self.mounts() if ":./" in name and rows(read_disks(self.site.lab).get(name, frozenset()))):
-            for elapsed in polls(lambda: "the folder"):
-                if elapsed > 3 or name in self.site.query("volume", "ls", "--format", "{{.Name}}").split():
-                    break
 
     # ---- copies ----
 
     def backed_up(self) -> list[Files]:
         return [member.files for snapshot in self.snapshots for member in snapshot.members.values()]
+
+    def undone_backups(self) -> set[Snapshot]:
+        return list_undone_backups(self.history.entries, self.snapshots)
 
     def check_copies(self) -> None:
         before, after = self.snapshots, self.site.repository.snapshots()

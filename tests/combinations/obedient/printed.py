@@ -1,6 +1,8 @@
 """Reads what swarmctl prints: questions, advice, and what a restore says that it does."""
+import calendar
 import re
 import shlex
+import time
 from typing import NamedTuple
 
 TABLE_HEADER = ["DATA", "NEWEST BACKUP", "CHOSEN", "WRITTEN BY"]
@@ -95,6 +97,18 @@ def find_transfers(text: str) -> list[Transfer]:
         for source, target in re.findall(r"^ {4}(\S+)(?: as (\S+))? on \S+", lines, re.MULTILINE):
             transfers.append(Transfer(source, target or source, re.findall(r"snapshot ([0-9a-f]{8})", heading)))
     return transfers
+
+
+def find_anonymous_place(name: str) -> str | None:
+    """Takes a name from a table, which shows an anonymous volume by its service and its place."""
+    match = re.search(r"(/cache\d*)\b", name)
+    return match[1] if match else None
+
+
+def find_promoted_instants(text: str) -> dict[str, int]:
+    """Returns the time up to which each promoted copy is said to have all writes."""
+    found = re.findall(r"^(.*) goes on from the copy on .* lacks all writes after (\S+ \S+) UTC", text, re.MULTILINE)
+    return {name: calendar.timegm(time.strptime(instant, "%Y-%m-%d %H:%M:%S")) for name, instant in found}
 
 
 def find_table(text: str) -> list[tuple[str, Row]]:

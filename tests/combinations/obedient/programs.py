@@ -77,7 +77,7 @@ def find_running(lab: Lab) -> dict[str, Path]:
 
 def list_data(lab: Lab) -> Iterator[tuple[str, str, Path]]:
     """Yields the node, the name and the directory of each volume and folder, also of kept data. Mirrors don't count."""
-    for node in "n1", "n2":
+    for node in "n1", "n2", "n3":
         volumes, projects = lab.state_dir / node / "volumes", lab.state_dir / node / "projects"
         found = [(name, volumes / name / "_data") for name in list_files(volumes)]
         found += [(f"{project}:./{name}", projects / project / "files" / name)

@@ -9,6 +9,15 @@ DB_VERSIONS, APP_VERSIONS = (15, 16, 17), (1, 2, 3, 4, 5)
 SITE = {"image": "busybox", "init": True, "restart": "unless-stopped", "environment": {"TOKEN": "${TOKEN}"},
         "command": ["sh", "-c", "mkdir -p /www; echo open >/www/index.html; exec httpd -f -h /www"],
         "x-http": {"host": "site.test", "port": 80, "certificate": "none"}, "deploy": {"update_config": {"monitor": "1s"}}}
+SHARED_VOLUME = "pictures"
+STANDBY_INTERVAL_S = 3
+MIGRATION = 'read -r id </proc/sys/kernel/random/uuid; echo done >"/app/migration-$$VERSION.$${id%%-*}"'
+
+
+def idle_service(name: str, volumes: list[str]) -> dict:
+    return {"image": "busybox", "command": ["sh", "-c", f"trap exit TERM; : >/ready-{name}; sleep 100000 & wait"],
+            "restart": "unless-stopped", "network_mode": "none", "volumes": volumes,
+            "deploy": {"update_config": {"monitor": "1s"}}}
 
 
 @dataclass(frozen=True)
@@ -39,6 +48,10 @@ class Project:
     app_fails: bool = False  # once it has migrated its data
     backs_up_first: bool = False  # before: deploy
     has_site: bool = False  # see front.py
+    has_job: bool = False  # see migrations.py
+    has_standby: bool = False
+    cache: str = ""  # the name of a service with an anonymous volume, which is mounted under that name
+    shared_volume: str = ""  # "own" or "external", if `web` shares a volume with a neighbor
 
     def full_name(self, volume: Volume) -> str:
         return volume.key if volume.is_named else f"{self.name}_{volume.key}"
@@ -46,7 +59,8 @@ class Project:
     def volumes(self, service: str) -> dict[str, Volume]:
         """Returns the service's volumes by their places."""
         if service == "web":
-            return {f"/{volume.key}": volume for volume in self.added}
+            shared = [Volume(SHARED_VOLUME, is_named=True)] if self.shared_volume else []
+            return {f"/{volume.key}": volume for volume in (*self.added, *shared)}
         return {f"/{service}": getattr(self, service)}
 
     def mounts(self, service: str) -> dict[str, Mount]:
@@ -80,6 +94,16 @@ class Project:
                 file["volumes"][volume.key] = {"name": volume.key} if volume.is_named else {}
                 if volume.keep:
                     file["volumes"][volume.key]["x-backup"] = backup_settings("0 12 * * *", volume.keep)
+        if self.shared_volume == "external":
+            file["volumes"][SHARED_VOLUME]["external"] = True
+        if self.has_job:
+            file["services"]["migrate"] = {"image": images["app"], "entrypoint": ["sh", "-c", MIGRATION],
+                                           "volumes": [f"{self.app.key}:/app"], "network_mode": "none"}
+            file["services"]["app"]["depends_on"] = {"migrate": {"condition": "service_completed_successfully"}}
+        if self.cache:
+            file["services"][self.cache] = idle_service(self.cache, [f"/{self.cache}"])
+        if self.has_standby:
+            file["x-swarm-standby"] = {"every": f"{STANDBY_INTERVAL_S}s"}
         if self.has_site:
             file["services"]["site"] = SITE
         if self.app_fails:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from . import printed
-from .facts import DAY_S, SENT_FILE, Files, Finding, Mount, Snapshot, describe, rows, stamp
+from .facts import DAY_S, SENT_FILE, Files, Finding, Mount, Snapshot, describe, is_anonymous, rows, stamp
 
 NOTHING: Files = frozenset()
 
@@ -29,6 +29,13 @@ class Restore:
     writers: dict[tuple[str, str], int | None] = field(default_factory=dict)
     live: dict[str, Files] = field(default_factory=dict)  # what the running programs see afterward, by place
     newer_snapshots: list[Snapshot] = field(default_factory=list)  # those that came while it ran
+    undone: set[Snapshot] = field(default_factory=set)  # those of data that an undo has set aside
+
+    def may_choose(self, snapshot: Snapshot) -> bool:
+        """Only a user who names a snapshot or a time gets one that was undone."""
+        if self.at is not None:
+            return snapshot.time <= self.at
+        return bool(self.snapshot) or snapshot not in self.undone
 
 
 def newest(snapshots: Iterable[Snapshot]) -> Snapshot | None:
@@ -58,7 +65,10 @@ def list_right_choices(name: str, mount: Mount | None, pool: list[Snapshot]) -> 
 
 
 def judge_choice(restore: Restore, name: str, chosen: Snapshot | None) -> Iterator[Finding]:
-    pool = [s for s in restore.snapshots if restore.at is None or s.time <= restore.at]
+    pool = list(filter(restore.may_choose, restore.snapshots))
+    if chosen in restore.undone and not restore.may_choose(chosen):
+        yield Finding(6, f"{name} got {chosen}, which was undone")
+        return
     mount = restore.mounts.get(name)
     project = restore.project or (restore.deployed_project if mount else chosen and chosen.project)
     right = list_right_choices(name, mount, [s for s in pool if s.project == project])
@@ -115,16 +125,22 @@ def judge_data(restore: Restore, name: str, row: printed.Row | None, chosen: Sna
         yield Finding(6, f"{name} has {describe(found)}, but the command said {said}: {describe(promised)}")
 
 
+def judge_anonymous(restore: Restore, place: str | None, chosen: Snapshot | None) -> Iterator[Finding]:
+    saved = [rows(member.files) for member in chosen.members.values() if member.place == place] if chosen else []
+    if saved and place in restore.live and rows(restore.live[place]) not in saved:
+        yield Finding(6, f"{place} has {describe(restore.live[place])}, but the command said {chosen}: {describe(saved[0])}")
+
+
 def find_doubt(restore: Restore, name: str, row: printed.Row | None, chosen: Snapshot | None, source: str) -> str | None:
     backups = [s for s in restore.snapshots if name in s.members]
     if chosen is None and row and row.chosen == "as the project sends it":
         last = newest(s for s in restore.snapshots if name in s.untouched or name in s.members)
-        is_allowed = last in backups and not restore.snapshot and (restore.at is None or last.time <= restore.at)
+        is_allowed = last in backups and not restore.snapshot and restore.may_choose(last)
         return f"passes over {last}" if is_allowed else None
     if chosen is None:
         return "has no backup" if row and row.newest is None else None
     # Whoever names a snapshot or a time has decided against the later backups.
-    allowed = [s for s in backups if not restore.snapshot and (restore.at is None or s.time <= restore.at)]
+    allowed = [s for s in backups if not restore.snapshot and restore.may_choose(s)]
     if allowed and newest(allowed).rank > chosen.rank:
         return f"passes over {newest(allowed)}"
     if restore.project is None:
@@ -155,6 +171,9 @@ def judge_restore(restore: Restore) -> Iterator[Finding]:
     by_id = {s.id: s for s in restore.snapshots + restore.newer_snapshots}
     for name in sorted({*restore.mounts, *dict(table), *(t.target for t in transfers)}):
         row = dict(table).get(name)
+        if is_anonymous(name) or printed.find_anonymous_place(name):
+            yield from judge_anonymous(restore, printed.find_anonymous_place(name), by_id.get(row.chosen) if row else None)
+            continue
         chosen, source = find_source(restore, name, row)
         if table and row is None and (chosen or rows(restore.before.get(name, NOTHING)) and not restore.with_release):
             yield Finding(6, f"the table has no row for {name}")

@@ -2,7 +2,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from .facts import DAY_S, Finding, Keep, Snapshot
+from .facts import DAY_S, Finding, Keep, Snapshot, is_anonymous
 
 # The policies that may be in force. There are several while a project's services come from different deploys. None
 # stands for no policy, which keeps everything.
@@ -48,6 +48,8 @@ def find_reason_to_keep(gone: Snapshot, snapshots: list[Snapshot], policies: Pol
         return "it is less than seven days old"
     for name, member in gone.members.items():
         peers = [peer for peer in snapshots if any(other.series == member.series for other in peer.members.values())]
+        if is_anonymous(name):  # it has no policy of its own, and the project's is checked below
+            continue
         policy = policy_of(name, member.series, snapshots, policies)
         if all(keeps(keep, gone, peers) for keep in policy):
             return f"{name} has {' or '.join(str(keep or 'no policy') for keep in policy)}"

@@ -19,7 +19,6 @@ from .facts import DAY_S, SENT_FILE
 from .programs import push_images
 from .repository import PASSWORD, Repository
 
-NODES = ("n1", "n2")
 PATIENCE_S, LONGEST_SILENCE_S = 15, 60
 JOIN_OPTIONS = ("--skip-check", "clock", "--advertise-addr")
 
@@ -28,11 +27,13 @@ class Outcome(NamedTuple):
     status: int
     text: str
     questions: list[str]
+    has_hung: bool = False  # it was silent for so long that the user gave up, without knowing a reason
 
 
 class Site:
-    def __init__(self, lab: Lab, has_terminal: bool) -> None:
+    def __init__(self, lab: Lab, has_terminal: bool, n_nodes: int) -> None:
         self.lab, self.has_terminal = lab, has_terminal
+        self.nodes = [f"n{number + 1}" for number in range(n_nodes)]  # the first is the manager
         self.repository = Repository(lab.work_dir / "repository")
         self.checkout, self.password = lab.work_dir / "checkout", lab.work_dir / "password"
         self.offset_s = 0
@@ -50,7 +51,7 @@ class Site:
         (self.checkout / "uploads" / SENT_FILE).write_text("from the checkout\n")
         self.password.write_text(PASSWORD)
         self.put_clock_forward(0)
-        self.lab.run("up", "--nodes", len(NODES), "--managers", 1)
+        self.lab.run("up", "--nodes", len(self.nodes), "--managers", 1)
         self.put_clock_forward(int(6 * 3600 - time.time()) % DAY_S)  # six hours from the times of both schedules
         push_images(self.lab)
         self.lab.ctl("operator", "create", "laptop", "-o", "laptop.ctx", quiet=True)
@@ -94,7 +95,7 @@ class Site:
                               stdin=subprocess.DEVNULL, capture_output=True, timeout=300).stdout
 
     def run(self, args: list[str], answer: Callable[[str], str], is_futile: Callable[[str], bool],
-            node: str | None = None) -> Outcome:
+            node: str | None = None, on_output: Callable[[str], None] | None = None) -> Outcome:
         """Runs swarmctl as the user does, who answers its questions, and presses Ctrl-C if its wait is futile."""
         self.lab.log(f"$ swarmctl {shlex.join(args)}")
         ours, theirs = pty.openpty() if self.has_terminal else os.pipe()
@@ -104,13 +105,15 @@ class Site:
         process = subprocess.Popen(session + self.command_line(args, node), cwd=self.lab.work_dir, env=self.lab.env,
                                    stdin=theirs if self.has_terminal else subprocess.DEVNULL, stdout=theirs, stderr=theirs)
         os.close(theirs)
-        output, n_answered, questions = b"", 0, []
+        output, n_answered, questions, has_hung = b"", 0, [], False
         last_hope = last_output = time.monotonic()
         try:
             for _ in polls(lambda: f"swarmctl {shlex.join(args)} has not ended:\n{printed.as_plain_text(output)}", 0):
                 if time.monotonic() > last_hope + PATIENCE_S:
                     last_hope = time.monotonic()
-                    if last_hope > last_output + LONGEST_SILENCE_S or is_futile(printed.as_plain_text(output)):
+                    has_reason = is_futile(printed.as_plain_text(output))
+                    has_hung |= not has_reason and last_hope > last_output + LONGEST_SILENCE_S
+                    if has_reason or has_hung:
                         process.send_signal(signal.SIGINT)
                 if not select.select([ours], [], [], 1)[0]:
                     continue
@@ -121,6 +124,8 @@ class Site:
                 if not chunk:
                     break
                 output, last_output = output + chunk, time.monotonic()
+                if on_output:
+                    on_output(printed.as_plain_text(output))
                 question = self.has_terminal and printed.find_question(printed.as_plain_text(output[n_answered:]))
                 if question:
                     questions.append(question)
@@ -133,28 +138,32 @@ class Site:
             os.close(ours)
         text = printed.as_plain_text(output)
         self.lab.log("    " + f"{text.rstrip()}\n[{process.returncode}]".replace("\n", "\n             "))
-        return Outcome(process.returncode, text, questions)
+        return Outcome(process.returncode, text, questions, has_hung)
 
     # ---- the cluster's loss ----
 
     def lose_nodes(self) -> None:
-        for node in NODES:
+        for node in self.nodes:
             self.lab.run("kill", node, "all")
             for path in (self.lab.state_dir / node).iterdir():
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
         for lock in (self.repository.path / "locks").iterdir():  # restic would wait half an hour of real time for it
             lock.unlink()
-        self.lab.run("reboot", *NODES)
+        self.lab.run("reboot", *self.nodes)
 
     def init_arguments(self) -> list[str]:
         return ["init", *JOIN_OPTIONS, "192.168.77.1", "--from-target", str(self.repository.path), "--password-file",
                 str(self.password)]
 
-    def replace_worker(self) -> None:
+    def replace_workers(self) -> None:
         for row in self.query("node", "ls", "--format", "{{.ID}} {{.ManagerStatus}}").splitlines():
             if "Leader" not in row:
                 self.query("node", "rm", "--force", row.split()[0])
+        for node in self.nodes[1:]:
+            self.join(node)
+        self.lab.wait_until_ready(self.nodes)
+
+    def join(self, node: str) -> None:
         token = self.query("join-token", "-q", "worker").strip() or self.lab.query("join-token", "-q", "worker")
-        subprocess.run(self.command_line(["join", *JOIN_OPTIONS, "192.168.77.2", "--token", token, "192.168.77.1:2377"],
-                                         "n2"), env=self.lab.env, capture_output=True, timeout=300, check=True)
-        self.lab.wait_until_ready(NODES)
+        args = ["join", *JOIN_OPTIONS, f"192.168.77.{node[1:]}", "--token", token, "192.168.77.1:2377"]
+        subprocess.run(self.command_line(args, node), env=self.lab.env, capture_output=True, timeout=300, check=True)

@@ -3,7 +3,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from . import printed
-from .facts import Files, Finding, Identity, Mount, Snapshot, describe, rows
+from .facts import Files, Finding, Identity, Job, Mount, Snapshot, describe, is_anonymous, rows, stamp
 from .project import Project
 
 NOTHING: Files = frozenset()
@@ -25,6 +25,9 @@ class Moment:
     identities: dict[str, Identity] = field(default_factory=dict)
     deployed: dict[str, Project] = field(default_factory=dict)  # by service
     processes: dict[str, str] = field(default_factory=dict)  # likewise, of the programs that run
+    caches: dict[str, Files] = field(default_factory=dict)  # what the running ones see in anonymous volumes, by place
+    job: Job | None = None
+    time: float = 0
 
     def files(self, name: str) -> Files:
         return written(self.disks.get(name, NOTHING))
@@ -49,6 +52,7 @@ class Entry:
     backups: list[Snapshot] = field(default_factory=list)  # those that a deploy has made first
     replaced: set[str] = field(default_factory=set)
     spent: set[str] = field(default_factory=set)  # of those, the ones whose kept data has been deleted or put back
+    undoes: "Entry | None" = None
     is_undone: bool = False
     last_undo: int = 0  # the number of the entry that has undone it last
     has_lost_generations: bool = False  # by a `down`
@@ -92,6 +96,27 @@ class Undo:
     is_repetition: bool = False  # the project's last entry is the undo of this one
 
 
+def list_undone_backups(entries: list[Entry], snapshots: list[Snapshot]) -> set[Snapshot]:
+    """An undo gives up what was saved since its entry, and brings back what had not been given up at that time."""
+    undone: dict[str, set[Snapshot]] = {}  # by project
+    undone_before: dict[str, set[Snapshot]] = {}  # by entry
+    for entry in entries:
+        undone_before[str(entry)] = undone.get(entry.project, set())
+        if first := entry.undoes:
+            undone[entry.project] = undone_before.get(str(first), set()) | {
+                s for s in snapshots if s.project == entry.project and first.before.time < s.time < entry.before.time and
+                s not in first.backups and (first.backups or s.members.keys() & (first.replaced | entry.replaced))}
+    return set().union(*undone.values())
+
+
+def list_strangers(undo: Undo, now: Moment) -> list[str]:
+    """Says which of the earlier data another version has written than the one that is deployed now."""
+    entry = undo.entry
+    return [f"version {mount.version} has the data of version {writer} in {name}"
+            for name, mount in now.mounts_of(entry.project).items() if name in entry.replaced | entry.saved()
+            and mount.version and (writer := stamp(entry.before.files(name))) not in (None, mount.version)]
+
+
 def find_missing_piece(undo: Undo) -> str | None:
     """Returns a reason for which the undo may be refused."""
     entry, project = undo.entry, undo.entry.project
@@ -107,6 +132,8 @@ def find_missing_piece(undo: Undo) -> str | None:
         return "its backup is gone"
     if not present and names & undo.before.mounts().keys():
         return "another project uses the data"
+    if not earlier and list_strangers(undo, undo.before):
+        return "the project was down, and the release that wrote the data no longer runs"
     # A target has the releases of its backups, and need not have any other.
     if earlier and present and entry.has_lost_generations and not entry.backups and "release" in undo.text:
         return "its release is gone"
@@ -150,7 +177,10 @@ def list_right_files(undo: Undo, name: str) -> list[Files]:
 
 def judge_data(undo: Undo, name: str) -> Iterator[Finding]:
     mount, found, right = undo.after.mounts().get(name), undo.after.files(name), list_right_files(undo, name)
-    stamped = [files | {f"version-{mount.version}"} for files in right if mount and mount.version and not mount.refuses(files)]
+    # A program stamps new data. Of other data, it may change only what it was deployed on before the entry.
+    was_deployed = mount == undo.entry.before.mounts().get(name)
+    stamped = [files | {f"version-{mount.version}"} for files in right
+               if mount and mount.version and not mount.refuses(files) and (was_deployed or stamp(files) is None)]
     if found not in right + stamped:
         yield Finding(5, f"after the undo of {undo.entry}, {name} has {describe(found)} instead of {describe(right[0])}")
     elif mount and not mount.refuses(found) and not mount.fails and mount.place not in undo.live:
@@ -165,9 +195,11 @@ def judge_data(undo: Undo, name: str) -> Iterator[Finding]:
 
 
 def judge_release(undo: Undo) -> Iterator[Finding]:
-    """A project that is down stays down. If none ran before the entry, the release stays."""
+    """A project that is down stays down. If none ran before the entry, the release stays only if it wrote the data."""
     project = undo.entry.project
     earlier = undo.entry.before.release_of(project)
+    for stranger in [] if earlier else list_strangers(undo, undo.after):
+        yield Finding(5, f"after the undo of {undo.entry}, {stranger}")
     right = earlier if earlier and undo.before.release_of(project) else undo.before.deployed
     for service in sorted({*right, *undo.after.deployed}):
         if right.get(service) != undo.after.deployed.get(service):
@@ -186,8 +218,13 @@ def judge_undo(undo: Undo) -> Iterator[Finding]:
         yield Finding(5, f"the undo has made the entries {undo.new_entries}, and names {way_back} to take it back")
     yield from judge_release(undo)
     for name in sorted({*undo.before.disks, *undo.after.disks, *undo.entry.replaced, *undo.entry.saved()}):
-        if not is_kept(name):
+        if not is_kept(name) and not is_anonymous(name):
             yield from judge_data(undo, name)
+    if undo.entry.backups and undo.entry.before.release_of(undo.entry.project) and undo.after.release_of(undo.entry.project):
+        for place, files in undo.entry.before.caches.items():
+            if undo.after.caches.get(place) != files:
+                yield Finding(5, f"after the undo of {undo.entry}, {place} has "
+                                 f"{describe(undo.after.caches.get(place, NOTHING))} instead of {describe(files)}")
 
 
 def judge_deploy(before: Moment, after: Moment, sent: Project, entries: list[Entry]) -> Iterator[Finding]:

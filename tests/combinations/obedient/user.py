@@ -3,6 +3,7 @@ import json
 import random
 import re
 import shlex
+from collections.abc import Callable
 from dataclasses import replace
 
 from lab import polls
@@ -10,13 +11,15 @@ from lab import polls
 from . import printed
 from .facts import Files, Finding
 from .front import Front
+from .migrations import judge_switch, judge_up, list_runs
+from .neighbor import judge_neighbor
 from .observer import Observer
+from .overlap import SecondCommand, judge_overlap
 from .programs import read_disks
-from .project import Project
+from .project import SERVICES, Project
 from .restores import Restore, judge_restore
 from .site import Outcome, Site
 from .undos import Moment, Undo, judge_deploy, judge_undo
-from .writes import list_refused
 
 ROUNDS_OF_ADVICE = 3
 
@@ -65,16 +68,16 @@ class User:
         has_switched = "is restored" in text or bool(printed.find_way_back(text))
         return has_switched and ("non-zero exit" in text or self.observer.is_any_failing())
 
-    def run(self, *words: str, role: str = "own", at: float | None = None, declines: bool = False) -> Outcome:
-        """The role is "own", "next step", "choice" or "offer"."""
+    def run(self, *words: str, role: str = "own", at: float | None = None, declines: bool = False,
+            second: SecondCommand | None = None, afterward: Callable[[], None] | None = None) -> Outcome:
+        """The role is "own", "next step", "choice" or "offer". afterward is called before the command is judged."""
         args, observer, is_advised = list(words), self.observer, role == "next step"
         is_init, is_restore = args[0] == "init", args[0] == "init" or args[:2] == ["stack", "restore"]
         reads_file = args[0] == "up" or args[:2] == ["compose", "run"]
-        is_undo = args[:2] == ["stack", "undo"]
+        is_undo, is_update = args[:2] == ["stack", "undo"], args[:2] == ["service", "update"]
+        is_by_hand = args[:2] in (["stack", "promote"], ["volume", "promote"], ["volume", "adopt"], ["volume", "restore"])
         self.note(("" if role == "own" else f"{role}: ") + ("init --from-target" if is_init else shlex.join(args)))
         self.save_file()
-        if is_undo:
-            observer.wait_until_folder_is_known()
         if (is_restore and not is_init) or is_undo:
             self.site.wait_until_target_rests(0.3)
             observer.check_copies()
@@ -83,9 +86,15 @@ class User:
         if not is_init:
             observer.history.look(start)
         self.has_said_yes = "--yes" in args
-        outcome = self.site.run(self.front.prepare(args) if self.front else args,
+        known_runs = list_runs([*before.values(), *observer.backed_up()])
+        outcome = self.site.run(self.as_typed(args),
                                 lambda question: "n" if declines else self.answer(question, role != "own" or is_undo),
-                                self.is_futile, "n1" if is_init else None)
+                                self.is_futile, "n1" if is_init else None, second.on_output if second else None)
+        is_alone = self.wait_for_second(second)
+        if afterward:
+            afterward()
+        if outcome.has_hung:
+            observer.report([Finding(3, f"swarmctl {shlex.join(args)} was silent for a minute, and did not end")])
         if is_init and printed.find_latest_origin(outcome.text):
             return outcome
         if outcome.status != 0:
@@ -93,15 +102,25 @@ class User:
         is_refused = outcome.status == 7 and role == "own" and (reads_file or "rollback" in args)
         self.was_stopped = is_refused
         goes_back = "rollback" in args or "--release" in args or is_undo
-        if reads_file or is_restore or args[0] == "down" or goes_back:
-            observer.read_services(self.file if reads_file and not is_refused else None, goes_back)
+        if reads_file or is_restore or args[0] == "down" or goes_back or is_update:
+            has_sent = (reads_file and not is_refused) or (not is_alone and second.args[0] == "up")
+            observer.read_services(self.file if has_sent else None, goes_back)
         has_undone = is_undo and bool(printed.find_way_back(outcome.text))
         live = observer.wait_for_programs(20 if (outcome.status == 0 and role == "own") or has_undone else 1.5)
-        has_replaced = "is restored" in outcome.text or is_init or has_undone
+        has_replaced = "is restored" in outcome.text or is_init or has_undone or (is_by_hand and self.has_said_yes)
         has_warned = (printed.has_risk(outcome.text) and self.has_said_yes) or role == "choice" or has_replaced
         observer.report(observer.writes.judge_live(live, is_advised, has_warned))
         if self.front:
             observer.report(self.front.judge())
+        end = observer.capture()
+        observer.report(judge_neighbor(start, end, outcome.text, self.has_said_yes))
+        if (is_restore or is_undo or is_by_hand) and is_alone:
+            observer.report(judge_switch(known_runs, end))
+        if args[0] == "up":
+            is_complete = outcome.status == 0 and not {*args} & {*SERVICES, "site"}
+            observer.report(judge_up(known_runs, start, end, is_complete))
+        if not is_alone:
+            observer.report(judge_overlap(outcome, second.outcome, start, second.identities, end, second.app_version))
         if is_refused and not outcome.questions and (options := self.choose_options(args, outcome)):
             n_words = 2 if args[0] in ("compose", "stack") else 1
             return self.run(*args[:n_words], *options, *args[n_words:], at=at)
@@ -109,23 +128,22 @@ class User:
             if is_advised and place not in refused:
                 observer.report([Finding(2, f"after a next step, {reason}")])
         if is_undo:
-            self.judge_undo(args, outcome, start, live, declines)
+            self.judge_undo(args, outcome, start, live, declines, is_alone)
         # Without a terminal, --yes is how the user confirms a choice.
         wants_yes = re.search("add --yes|undo --yes", outcome.text) and "--yes" not in args
         if role == "choice" and outcome.status != 0 and wants_yes:
             return self.run(*words, "--yes", role=role, at=at)
-        # Only the target knows whether it has the release of a generation that `down` has deleted.
-        is_unknowable = role == "offer" and "does not have the release" in outcome.text
-        if role != "own" and outcome.status != 0 and not is_unknowable:
+        if role != "own" and outcome.status != 0:
             observer.report([Finding(3, f"swarmctl {shlex.join(args)} exited with {outcome.status}")])
-        if is_restore:
+        if is_restore and is_alone:
             self.judge_restore(Restore(
                 None if is_init else args[2], observer.snapshots, observer.mounts(), before, {}, outcome.text,
                 outcome.status, self.site.now(), observer.deployed_name(), at, option(args, "--snapshot"),
                 "--release" in args, "--yes" not in args and not is_init,
-                bool(outcome.questions) or outcome.status == 7, observer.writers, live))
+                bool(outcome.questions) or outcome.status == 7, observer.writers, live,
+                undone=observer.undone_backups()))
         if not is_undo:
-            self.read_history(args, outcome, start, reads_file)
+            self.read_history(args, outcome, start, reads_file or is_update)
         if role == "own" and args[:2] == ["volume", "rm"]:
             observer.writes.excuse_all_but([*read_disks(self.site.lab).values(), *observer.backed_up()])
         observer.check_copies()
@@ -135,6 +153,21 @@ class User:
         if role == "own":
             self.follow(outcome.text)
         return outcome
+
+    def as_typed(self, args: list[str]) -> list[str]:
+        if args[0] in ("up", "down") and self.file.cache:  # which may have had another name
+            args = [args[0], "--remove-orphans", *args[1:]]
+        return self.front.prepare(args) if self.front else args
+
+    def wait_for_second(self, second: SecondCommand | None) -> bool:
+        """Returns whether the first command has had the project to itself, so that its result can be judged."""
+        if second is None:
+            return True
+        second.wait()
+        if second.outcome:
+            self.note(f"meanwhile: {shlex.join(second.args)}, exit {second.outcome.status}")
+            self.observer.counts["overlaps"] += 1
+        return second.was_refused()
 
     def choose_options(self, args: list[str], refusal: Outcome) -> list[str]:
         """Returns what the user adds to a command that has had no terminal to ask on."""
@@ -165,7 +198,8 @@ class User:
         if args[0] == "up" and "--no-backup" not in args:
             observer.report(judge_deploy(start, end, self.file, entries))
 
-    def judge_undo(self, args: list[str], outcome: Outcome, start: Moment, live: dict[str, Files], declines: bool) -> None:
+    def judge_undo(self, args: list[str], outcome: Outcome, start: Moment, live: dict[str, Files], declines: bool,
+                   is_alone: bool) -> None:
         observer, project = self.observer, args[2]
         entry = observer.history.find(project, int(args[3].removeprefix("d")))
         if entry is None:
@@ -177,32 +211,23 @@ class User:
         undo.is_repetition = entry.last_undo == max(other.number for other in observer.history.entries if other.project == project)
         for elapsed in polls(lambda: "the disks"):  # where no task waits for it, data is put in place a little later
             undo.after = observer.capture()
-            findings = list(judge_undo(undo))
+            findings = list(judge_undo(undo)) if is_alone else []
             if elapsed > 4 or not findings:
                 break
         for made in new:
             made.note_new_data(undo.after)
+            made.undoes = entry
             entry.is_undone = True
             entry.last_undo = made.number
         is_wanted = undo.is_confirmed and not undo.is_dry_run
-        observer.undos["undone" if new else "refused" if is_wanted else "described"] += 1
+        observer.counts["undone" if new else "refused" if is_wanted else "described"] += 1
         observer.report(findings)
-
-    def rule_out_rollback(self, choices: list[list[str]]) -> list[list[str]]:
-        """Swarm says that only the undo returns the data, and the user knows whether the earlier release can use it."""
-        disks = read_disks(self.site.lab)
-        for args in (args for args in choices if args[:2] == ["stack", "undo"]):
-            entry = self.observer.history.find(args[2], int(args[3].removeprefix("d")))
-            if entry and list_refused(entry.before.mounts(), disks):
-                return [other for other in choices if "rollback" not in other]
-        return choices
 
     def follow(self, text: str, depth: int = 0) -> None:
         """Runs the next steps that a command has printed, one of its choices, and what those print in turn."""
         # Each rollback leaves the other set of data behind. Whoever has chosen one does not go back and forth.
         has_returned = "choice: stack rollback" in self.observer.steps[-1]
         choices = [args for args in printed.find_choices(text) if not (has_returned and "rollback" in args)]
-        choices = self.rule_out_rollback(choices)
         if offers := printed.find_offered_undos(text):
             self.run(*offers[len(self.observer.steps) % len(offers)], "--dry-run", role="offer")
         commands = [(args, "next step") for args in printed.find_next_steps(text)]
@@ -239,5 +264,5 @@ class User:
         has_backup = bool(re.search(r"^[0-9a-f]{8} ", text, re.MULTILINE))
         commands = [printed.as_arguments(choice["Command"]) for choice in choices
                     if has_backup or "if it has a backup" not in choice["Label"]]
-        if not printed.find_choices(text) and (runnable := self.rule_out_rollback(list(filter(None, commands)))):
+        if not printed.find_choices(text) and (runnable := list(filter(None, commands))):
             self.follow(self.run(*self.random.choice(runnable), role="choice").text, 1)
