@@ -3,12 +3,12 @@ import re
 import threading
 from collections.abc import Iterator
 
-from .facts import Finding, Identity
+from .facts import Finding, Identity, stamp
 from .programs import read_identities
 from .site import Outcome, Site
 from .undos import Moment, is_kept
 
-UNDER_WAY = re.compile(r"reading the backup|The undo has begun|Restoring snapshot")
+UNDER_WAY = re.compile(r"reading the backup|The undo has begun|stopping the services")
 
 
 class SecondCommand:
@@ -52,5 +52,8 @@ def judge_overlap(first: Outcome, second: Outcome, before: Moment, between: dict
                 if not is_kept(name) and identity != after.identities.get(name)]
     if replaced and all(between.get(name) == before.identities[name] for name in replaced):
         yield Finding(11, "both commands exited with 0, although the second ended before the first replaced the data")
+    for name, kept in ((name, kept) for name in replaced for kept in filter(is_kept, after.identities)):
+        if after.identities[kept] == before.identities[name] and stamp(after.files(kept)) != stamp(before.files(name)):
+            yield Finding(11, f"both commands exited with 0, but the second has migrated {kept}, which the first set aside")
     if app_version and "app" in after.deployed and after.deployed["app"].app_version != app_version:
         yield Finding(11, f"both commands exited with 0, but app does not have version {app_version} of the second")

@@ -94,7 +94,7 @@ class Past:
         if self.is_wide:
             file = self.user.file
             is_possible = {"neighbor": file.shared_volume, "rename-cache": file.cache, "promote": file.has_standby,
-                           "adopt": self.observer.history.entries, "overlap": self.observer.snapshots}
+                           "adopt": self.list_adoptable(), "overlap": self.observer.snapshots}
             weights |= {kind: weight if is_possible.get(kind, True) else 0 for kind, weight in WIDE_KINDS.items()}
         if not self.observer.deployed:
             weights = {"up": 4, "restore": 2, "days": 0.5, "loss": 0.5, "take-back": 3 * self.has_undos}
@@ -335,14 +335,14 @@ class Past:
         if kept := sorted(filter(is_kept, read_disks(self.lab))):
             self.user.run("volume", "rm", self.random.choice(kept))
 
+    def list_adoptable(self) -> list[tuple[str, str]]:
+        """Returns the kept data that a deployed program can use, each with the name of its original."""
+        disks = read_disks(self.lab)
+        return [(kept, name) for kept in sorted(disks) for name, mount in self.observer.mounts().items()
+                if kept.rpartition(".kept-")[0] == name and not mount.refuses(disks[kept]) and not mount.fails]
+
     def step_adopt(self) -> None:
-        """Puts back kept data by hand, of a version that its program can use."""
-        disks, mounts = read_disks(self.lab), self.observer.mounts()
-        choices = [(kept, name) for kept in sorted(disks) for name, mount in mounts.items()
-                   if kept.rpartition(".kept-")[0] == name and not mount.refuses(disks[kept]) and not mount.fails]
-        if not choices:
-            return
-        kept, name = self.random.choice(choices)
+        disks, (kept, name) = read_disks(self.lab), self.random.choice(self.list_adoptable())
         node, _ = min(read_identities(self.lab)[kept])
         outcome = self.user.run("volume", "adopt", name, node, "--from", kept, "--yes")
         found = rows(read_disks(self.lab).get(name, frozenset()))
@@ -362,7 +362,7 @@ class Past:
         args = self.random.choice([["up", "-d", "--no-backup", "--yes"]] * 2 + [
             ["stack", "rollback", "--yes", name], ["service", "update", "--image", f"stand-in-app:{version}", f"{name}_app"]])
         self.user.run("stack", *first, "--yes", second=SecondCommand(
-            self.site, self.user.as_typed(args), self.random.choice([0, 0, 0.3, 1]), None if "rollback" in args else version))
+            self.site, self.user.as_typed(args), self.random.choice([0, 0, 0, 0.5]), None if "rollback" in args else version))
         self.perhaps_check_out_deployed()
 
     # ---- standbys ----

@@ -207,6 +207,15 @@ def judge_release(undo: Undo) -> Iterator[Finding]:
                              f"instead of {right.get(service)}")
 
 
+def judge_caches(undo: Undo) -> Iterator[Finding]:
+    """An anonymous volume returns with a backup. Without one, a service that comes back gets the files that it had."""
+    entry = undo.entry
+    for place, files in entry.before.caches.items() if undo.after.release_of(entry.project) else []:
+        found = undo.after.caches.get(place, NOTHING)
+        if found != files if entry.backups else place not in undo.before.caches and not files <= found:
+            yield Finding(5, f"after the undo of {entry}, {place} has {describe(found)} instead of {describe(files)}")
+
+
 def judge_undo(undo: Undo) -> Iterator[Finding]:
     way_back = printed.find_way_back(undo.text)
     if not undo.new_entries and not way_back:
@@ -220,11 +229,7 @@ def judge_undo(undo: Undo) -> Iterator[Finding]:
     for name in sorted({*undo.before.disks, *undo.after.disks, *undo.entry.replaced, *undo.entry.saved()}):
         if not is_kept(name) and not is_anonymous(name):
             yield from judge_data(undo, name)
-    if undo.entry.backups and undo.entry.before.release_of(undo.entry.project) and undo.after.release_of(undo.entry.project):
-        for place, files in undo.entry.before.caches.items():
-            if undo.after.caches.get(place) != files:
-                yield Finding(5, f"after the undo of {undo.entry}, {place} has "
-                                 f"{describe(undo.after.caches.get(place, NOTHING))} instead of {describe(files)}")
+    yield from judge_caches(undo)
 
 
 def judge_deploy(before: Moment, after: Moment, sent: Project, entries: list[Entry]) -> Iterator[Finding]:

@@ -252,6 +252,9 @@ class User:
             rounds[title] = rounds.get(title, 0) + 1
             if rounds[title] > ROUNDS_OF_ADVICE:
                 self.observer.report([Finding(4, f"after {ROUNDS_OF_ADVICE} rounds of advice: {title}")])
+            elif problems[0]["Code"] == "migration-pending":  # which names `up`, for whoever has the deployed files
+                self.file = replace(self.observer.deployed.get("app", self.file), app_fails=False)
+                self.run("up", "-d")
             else:
                 self.follow_problem(title, args)
 
