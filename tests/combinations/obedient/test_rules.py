@@ -3,11 +3,15 @@ import unittest
 from dataclasses import replace
 
 from . import printed
-from .facts import DAY_S, SENT_FILE, Keep, Member, Mount, Snapshot
+from .facts import DAY_S, SENT_FILE, Job, Keep, Member, Mount, Snapshot
+from .migrations import judge_switch, judge_up
+from .neighbor import judge_neighbor
+from .overlap import judge_overlap
 from .project import Project, Volume
 from .restores import Restore, judge_restore
 from .retention import Policies, judge_first_backups, judge_removals, never_lower
-from .undos import Entry, Moment, Undo, judge_deploy, judge_pins, judge_undo
+from .site import Outcome
+from .undos import Entry, Moment, Undo, judge_deploy, judge_pins, judge_undo, list_undone_backups
 from .writes import Writes, list_refused
 
 
@@ -118,6 +122,13 @@ class Restores(Verdicts):
         snapshots = [backup(2, "db"), backup(3, "db")]
         self.expect(self.judge(snapshots, report(db=(3, 2)), db=2, could_ask=True, at=2 * DAY_S))
 
+    def test_an_undone_backup_is_taken_only_on_request(self) -> None:
+        snapshots, same = [backup(1, "db"), backup(2, "db")], report(db=(2, "the same"))
+        self.expect(self.judge(snapshots, report(db=(2, 1)), db=1, undone={snapshots[1]}))
+        self.expect(self.judge(snapshots, same, db=2, undone={snapshots[1]}), "which was undone")
+        self.expect(self.judge(snapshots, same, db=2, undone={snapshots[1]}, snapshot=snapshots[1].id))
+        self.expect(self.judge(snapshots, same, db=2, undone={snapshots[1]}, at=3 * DAY_S))
+
     def test_of_two_projects_the_newest_backup_wins(self) -> None:
         snapshots = [backup(1, "db", project="former"), backup(2, "db")]
         block = "Restoring snapshot {:08} in offsite:\n    db on n1\n".format
@@ -218,6 +229,36 @@ class Undos(Verdicts):
         self.expect(self.judge(replace(self.right, deployed={}), before=down))
         self.expect(self.judge(self.right, before=down), "instead of None")
 
+    def test_after_a_down_only_the_release_that_wrote_the_data_may_stay(self) -> None:
+        self.entry.before = replace(self.entry.before, deployed={})
+        ruined = self.moment(self.NEW, (11, self.saved | {"version-2"}), (10, self.later))
+        self.expect(self.judge(ruined), "version 2 has the data of version 1", "app has row-1 version-1 version-2")
+        self.expect(self.refuse(self.now))
+        self.now = replace(self.now, deployed={"app": self.OLD})
+        self.expect(self.judge(self.right))
+        self.expect(self.refuse(self.now), "although all its pieces are there")
+
+    def test_an_anonymous_volume_returns_to_its_place(self) -> None:
+        self.entry.before = replace(self.entry.before, caches={"/cache": files(7)})
+        self.expect(self.judge(replace(self.right, caches={"/cache": files(7)})))
+        self.expect(self.judge(replace(self.right, caches={"/cache": files()})), "/cache has nothing instead of row-7")
+
+    def test_the_undo_of_an_undo_gives_up_the_other_backups(self) -> None:
+        snapshots = [backup(day) for day in (1, 2, 4)]
+        deploy = Entry("shop", 1, Moment(time=0.5 * DAY_S), backups=snapshots[:1])
+        undo = Entry("shop", 2, Moment(time=3 * DAY_S), replaced={"app"}, undoes=deploy)
+        redo = Entry("shop", 3, Moment(time=5 * DAY_S), undoes=undo)
+        self.assertEqual(list_undone_backups([deploy, undo], snapshots), {snapshots[1]})
+        self.assertEqual(list_undone_backups([deploy, undo, redo], snapshots), {snapshots[2]})
+
+    def test_a_second_command_does_not_succeed_inside_the_first(self) -> None:
+        done, final = Outcome(0, "", []), self.moment(self.NEW, (11, self.later), (10, self.later))
+        self.expect(judge_overlap(done, done, self.now, final.identities, final, 2))
+        self.expect(judge_overlap(done, Outcome(1, "", []), self.now, self.now.identities, self.right, 2))
+        self.expect(judge_overlap(done, done, self.now, self.now.identities, self.right, 2),
+                    "the second ended before", "does not have version 2")
+        self.expect(judge_overlap(done, done, self.entry.before, final.identities, final, 2), "has migrated app.kept-2")
+
     def test_a_refusal_needs_a_missing_piece_and_changes_nothing(self) -> None:
         self.expect(self.refuse(self.now), "although all its pieces are there")
         self.expect(self.refuse(self.now, snapshots=[]))
@@ -243,6 +284,36 @@ class Undos(Verdicts):
         later = [Entry("shop", number, self.now) for number in range(2, 12)]
         self.expect(judge_pins(self.entry.backups, [self.entry, *later[:-1]]), "although d1 of shop names it")
         self.expect(judge_pins(self.entry.backups, [self.entry, *later]))
+
+
+class Neighbors(Verdicts):
+    def test_their_data_changes_only_after_a_yes_that_names_them(self) -> None:
+        before, after = Moment({"blog_posts": files(1, 2)}), Moment({"blog_posts": files(1)})
+        self.expect(judge_neighbor(before, before, "", False))
+        self.expect(judge_neighbor(before, after, "this affects the stack blog", True))
+        self.expect(judge_neighbor(before, after, "this affects the stack blog", False), "nobody had said yes")
+        self.expect(judge_neighbor(before, after, "blog_posts  backup 00000001", True), "nothing named blog")
+
+
+class Migrations(Verdicts):
+    ONCE, TWICE = frozenset(["migration-2.a"]), frozenset(["migration-2.a", "migration-2.b"])
+
+    @staticmethod
+    def moment(log: frozenset[str], service_id: str = "first") -> Moment:
+        return Moment({"app": log}, job=Job(service_id, 2, "app"))
+
+    def test_a_change_of_data_starts_none(self) -> None:
+        self.expect(judge_switch(self.ONCE, self.moment(self.ONCE)))
+        self.expect(judge_switch(self.ONCE, self.moment(self.TWICE)), "has started migration-2.b")
+
+    def test_up_runs_one_that_the_data_lacks(self) -> None:
+        lacking = self.moment(files())
+        self.expect(judge_up(files(), lacking, self.moment(self.ONCE), True))
+        self.expect(judge_up(files(), lacking, lacking, True), "app lacks migration 2")
+
+    def test_only_another_job_runs_again(self) -> None:
+        self.expect(judge_up(self.ONCE, self.moment(self.ONCE), self.moment(self.TWICE), True), "twice")
+        self.expect(judge_up(self.ONCE, self.moment(self.ONCE), self.moment(self.TWICE, "second"), True))
 
 
 class Advice(unittest.TestCase):
