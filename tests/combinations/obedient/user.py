@@ -133,7 +133,7 @@ class User:
         wants_yes = re.search("add --yes|undo --yes", outcome.text) and "--yes" not in args
         if role == "choice" and outcome.status != 0 and wants_yes:
             return self.run(*words, "--yes", role=role, at=at)
-        if role != "own" and outcome.status != 0:
+        if role != "own" and outcome.status != 0 and not self.leads_on(args, role, outcome):
             observer.report([Finding(3, f"swarmctl {shlex.join(args)} exited with {outcome.status}")])
         if is_restore and is_alone:
             self.judge_restore(Restore(
@@ -153,6 +153,11 @@ class User:
         if role == "own":
             self.follow(outcome.text)
         return outcome
+
+    def leads_on(self, args: list[str], role: str, failure: Outcome) -> bool:
+        """Only the program knows whether it can use later data. So a chosen rollback may fail, if it then advises the undo."""
+        advice = printed.find_next_steps(failure.text) + printed.find_choices(failure.text)
+        return role == "choice" and "rollback" in args and bool(self.observer.refused()) and any("undo" in a for a in advice)
 
     def as_typed(self, args: list[str]) -> list[str]:
         if args[0] in ("up", "down") and self.file.cache:  # which may have had another name
