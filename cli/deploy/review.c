@@ -189,9 +189,10 @@ static void record_verdict(Pb__RiskTerms *terms, const struct news *news, enum v
 	for (size_t i = 0; i < news->n_risks; i++) {
 		const Pb__Risk *risk = news->risks[i];
 
-		if (verdict != VERDICT_CARRY || !offers_carry(risk)) {
+		/* "Carry" is no yes to the other risks, so the next call asks about those again. */
+		if (verdict != VERDICT_CARRY) {
 			terms->accepted[terms->n_accepted++] = risk->key;
-		} else if (!is_carried(terms, risk->data)) {
+		} else if (offers_carry(risk) && !is_carried(terms, risk->data)) {
 			Pb__CarryPair *pair = msg_new(&pb__carry_pair__descriptor);
 
 			msg_set_str(&pair->from, risk->data);

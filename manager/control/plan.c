@@ -143,7 +143,8 @@ static Pb__PlanReason explain_update(const struct planner *p, const Pb__Service 
 static void add_details(const struct planner *p, const Pb__Service *s, Pb__PlanItem *item)
 {
 	if (p->d->request->dry_run)
-		plan_add_details(p->d->tx, s, sw_strmap_has(&p->rebuilds, s->spec->name), item);
+		plan_add_details(p->d->tx, s, sw_strmap_has(&p->rebuilds, s->spec->name),
+				 p->d->comes_with_data, item);
 }
 
 static void plan_update(const struct planner *p, const Pb__Service *new)

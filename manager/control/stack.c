@@ -253,14 +253,17 @@ static int take_awaited_release(struct deployment *d, struct sw_error *err)
 	return joint_restore_take_release(d->tx, d->spec->name, r->operation_id, err);
 }
 
+enum source { FROM_FILES, FROM_GENERATION, FROM_UNDONE_ENTRY, FROM_KEPT_RELEASE };
+
 /* A dry run takes exactly the same steps, so its plan is that of the real deploy. */
 static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackApplyRequest *r,
-		       const Pb__StackGeneration *target, bool is_release,
+		       const Pb__StackGeneration *target, enum source source,
 		       Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	sw_auto(deployment) struct deployment d = deployment_make(c, tx, r, target, reply);
 
-	d.is_release = is_release;
+	d.is_release = source == FROM_KEPT_RELEASE;
+	d.comes_with_data = d.is_release || source == FROM_UNDONE_ENTRY;
 	if (check_stack(&d, err) != 0 || make_changes(&d, err) != 0)
 		return err->code;
 	redeploy_order_updates(&d);
@@ -303,7 +306,7 @@ static uint64_t stack_digest(const struct store *store, const char *name)
  * edits r->spec. For a rollback, `target` is the generation to return to; otherwise it is NULL.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, Pb__StackApplyRequest *r,
-			 const Pb__StackGeneration *target, bool is_release,
+			 const Pb__StackGeneration *target, enum source source,
 			 Pb__StackApplyReply *reply, struct sw_error *err)
 {
 	const char *name = r->spec->name;
@@ -315,10 +318,10 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, Pb__StackApplyR
 	if (stack_merge(c, r, /* is_rollback */ target != NULL, reply, err) != 0)
 		return err->code;
 	if (!r->dry_run)
-		return apply_stack(c, tx, r, target, is_release, reply, err);
+		return apply_stack(c, tx, r, target, source, reply, err);
 	reply->stack_digest = stack_digest(c->env.store, name);
 	struct store_tx *draft_tx = store_tx_new(c->env.store, store_tx_now(tx));
-	int rc = apply_stack(c, draft_tx, r, target, is_release, reply, err)
+	int rc = apply_stack(c, draft_tx, r, target, source, reply, err)
 			 ?: ctl_check_tx(c, draft_tx, err);
 
 	store_tx_free(draft_tx);
@@ -367,7 +370,8 @@ static int deploy(struct control *c, struct store_tx *tx, const Pb__StackApplyRe
 		rc = client_check_deploy(c->env.store, format_requirements, c->write_release, r,
 					 reply, err);
 	if (rc == 0)
-		rc = apply_or_plan(c, tx, &request, /* target */ NULL, is_release, reply, err);
+		rc = apply_or_plan(c, tx, &request, /* target */ NULL,
+				   is_release ? FROM_KEPT_RELEASE : FROM_FILES, reply, err);
 	free_spec_with_secrets(request.spec);
 	return rc;
 }
@@ -421,7 +425,8 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 						    .risk_terms = r->risk_terms,
 						    .operation_id = r->operation_id,
 						    .expected_digest = r->expected_digest},
-			   target, /* is_release */ false, result, err);
+			   target, r->undoes != 0 ? FROM_UNDONE_ENTRY : FROM_GENERATION, result,
+			   err);
 	free_spec_with_secrets(spec);
 	return rc;
 }

@@ -63,6 +63,23 @@ static void add_owners_of(const struct store_tx *tx, const char *member, char **
 	add_users_of(tx, member, owners);
 }
 
+/* A stack that is down has no users, but comes back to its data. One that was renamed to `stack` does not. */
+static void add_former_users_of(const struct store_tx *tx, const char *member, const char *stack,
+				char ***owners)
+{
+	struct copy_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = copies_next(tx, member, &it)) != NULL;)
+		for (size_t i = 0; i < c->n_former_places; i++) {
+			const Pb__DataPlace *was = c->former_places[i];
+			bool is_down =
+				*was->stack != 0 && project_find_deployed(tx, was->stack) == NULL;
+
+			if (is_down && !sw_streq(was->later_stack, stack))
+				add_owner(owners, was->stack);
+		}
+}
+
 char *restore_scope_name_others(const struct store_tx *tx, const char *member, const char *stack)
 {
 	sw_autostrv char **owners = NULL;
@@ -70,6 +87,7 @@ char *restore_scope_name_others(const struct store_tx *tx, const char *member, c
 
 	add_owner(&owners, stack);
 	add_owners_of(tx, member, &owners);
+	add_former_users_of(tx, member, stack, &owners);
 	for (size_t i = 1; owners[i] != NULL; i++)
 		sw_buf_addf(&others, "%s%s", i > 1 ? " and " : "", owners[i]);
 	return others.len > 0 ? sw_buf_take(&others) : NULL;

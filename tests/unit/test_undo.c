@@ -282,6 +282,24 @@ static void test_a_neighbor_is_named(void **state)
 			    "the undo replaces shop_rows, and so affects the stack blog");
 }
 
+static void test_so_is_one_that_is_down(void **state)
+{
+	sw_automsg Pb__StackRemoveReply *reply = msg_new(&pb__stack_remove_reply__descriptor);
+
+	(void)state;
+	report_kept();
+	deploy("name: \"blog\" " SERVICE("blog_look", ROWS, "db:1"));
+	assert_int_equal(
+		handle_request(w, ctl_tx_for_stack_remove, &(Pb__Ref){.ref = "blog"}, reply), 0);
+	settle_tasks();
+	settle_tasks();
+	assert_null(find_service(w, "blog_look"));
+	assert_string_equal(undo(0), "");
+	assert_int_equal(plan->n_doubts, 1);
+	assert_string_equal(plan->doubts[0],
+			    "the undo replaces shop_rows, and so affects the stack blog");
+}
+
 static void test_a_yes_does_not_cover_a_later_neighbor(void **state)
 {
 	(void)state;
@@ -616,6 +634,7 @@ int main(void)
 		TEST(test_adopted_data_returns_to_its_series),
 		TEST(test_undone_data_returns_to_its_series),
 		TEST(test_a_neighbor_is_named),
+		TEST(test_so_is_one_that_is_down),
 		TEST(test_a_yes_does_not_cover_a_later_neighbor),
 		TEST(test_a_limit_of_the_inventory_is_no_loss_of_data),
 		TEST(test_nothing_else_changes_the_project_meanwhile),

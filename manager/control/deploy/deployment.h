@@ -25,7 +25,8 @@ struct deployment {
 	const Pb__Stack *old; /* NULL for a new stack */
 	uint64_t stack_id;
 	bool is_rollback;
-	bool is_release;                   /* one that a backup target has kept */
+	bool is_release;      /* one that a backup target has kept */
+	bool comes_with_data; /* it is part of an undo or a restore, and so starts no migration */
 	const Pb__StackGeneration *target; /* of a rollback, or NULL */
 	int64_t keep_before_ms;            /* what was created earlier is not pruned */
 	struct stack_index index;

@@ -125,7 +125,7 @@ static void diff_specs(const Pb__ServiceSpec *old_spec, const Pb__ServiceSpec *n
 }
 
 void plan_add_details(const struct store_tx *tx, const Pb__Service *edited, bool is_rebuilt,
-		      Pb__PlanItem *item)
+		      bool comes_with_data, Pb__PlanItem *item)
 {
 	const Pb__Service *old = store_service(store_tx_get_store(tx), edited->id);
 	const Pb__UpdateConfig *update = edited->spec->update;
@@ -134,7 +134,8 @@ void plan_add_details(const struct store_tx *tx, const Pb__Service *edited, bool
 	item->replaced_tasks = MAX(counts.n_replaced, count_surplus(old, edited, counts.n_live));
 	if (counts.n_replaced > 0 && !edited->removing)
 		item->parallelism = update != NULL ? update->parallelism : 1;
-	if (runs_again(tx, old, edited, counts))
+	if (runs_again(tx, old, edited, counts) &&
+	    !(comes_with_data && service_is_migration(edited)))
 		add_change(item, "it has finished, and would run again");
 	diff_specs(old->spec, edited->spec, is_rebuilt, item);
 }

@@ -6,4 +6,4 @@
 
 /** `edited` is an existing service as `tx` leaves it. `is_rebuilt`: see DeployIntent.rebuilds. */
 void plan_add_details(const struct store_tx *tx, const Pb__Service *edited, bool is_rebuilt,
-		      Pb__PlanItem *item);
+		      bool comes_with_data, Pb__PlanItem *item);

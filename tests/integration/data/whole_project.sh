@@ -63,7 +63,7 @@ check "its database is changed by hand" laptop service update --env-add TUNED=1 
 check "a release follows" release m3
 entry=$(last_entry)
 check "and an attempt to mend it" release m4
-check "both are undone" output_lacks "has not run on" laptop stack undo --yes shop "$entry"
+check "both are undone" output_lacks "has not run on|would run again" laptop stack undo --yes shop "$entry"
 check "no migration has run twice" output_is "$before" migrations
 check "the database is as it really ran" output_matches TUNED=1 ctl n1 exec shop_db env
 check "the worker is too" output_is m2 in_worker /version
