@@ -6,6 +6,7 @@
 #include "proto/data/project_mount.h"
 #include "proto/msg.h"
 #include "proto/msg_diff.h"
+#include "proto/service_state.h"
 #include "proto/task_state.h"
 
 #include <sys/param.h>
