@@ -45,7 +45,7 @@ export RELEASE=2
 check "the key deploys, with a backup" output_matches "This deploy is d[0-9]+ in the history of shop, with the backup" ci up -d
 RELEASE=3 check "which does not name the neighbor's other volume" output_lacks blog_rows ci up -d
 check "it can't cause a backup that counts as the neighbor's" output_matches "outside the context's project" not ci stack backup shop
-check "the key can't back up the neighbor's volume by itself" not ci volume backup --to vault blog_pictures
+check "the key can't back up the neighbor's volume by itself" output_matches "no such volume in the context.s project" not ci volume backup --to vault blog_pictures
 check "nor list its other one" output_lacks blog_rows ci volume ls
 
 echo "== data that the key has set aside"
@@ -57,7 +57,7 @@ check "they are gone" output_lacks shop_notes.kept-1 laptop volume ls
 
 echo "== a one-shot service that has failed before"
 cd ../wiki || exit
-check "the deploy reports it" not laptop up -d
+check "the deploy reports it" output_matches "wiki_once.1: failed" not laptop up -d
 check "there is a row" laptop exec wiki_db touch /data/row
 check "and a backup" laptop stack backup --to vault wiki
 check "a restore succeeds, with a warning" output_matches "wiki_once had failed before this command" laptop stack restore --yes --from vault wiki
