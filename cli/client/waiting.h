@@ -18,7 +18,8 @@ struct waiting {
 	Pb__HttpListReply *routes_before;  /* NULL if it can be blamed for no route */
 	Pb__ExplainReply *problems_before; /* NULL if they are not known */
 	Pb__DataChange *data_change;       /* the entry that its deploy has made, or NULL */
-	uint64_t first_bad_change;         /* as in StackApplyReply */
+	uint64_t
+		first_bad_change; /* as in StackApplyReply; of a rollback, the entry that also returns the data */
 	bool is_scoped; /* with that: the user is limited to projects, and so can't undo it */
 	bool knows_changed_services; /* they are those that the reporter lists */
 	bool has_replaced_data;      /* so a rollback would not take the change back */

@@ -15,6 +15,7 @@
 #include "cli/deploy/wait_departures.h"
 #include "cli/names/offer.h"
 #include "cli/output/human.h"
+#include "cli/output/way_back.h"
 #include "cli/service/project_files.h"
 #include "proto/condition/task.h"
 #include "proto/msg.h"
@@ -55,9 +56,14 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 		return err->code;
 	if (!c.intent.will_wait)
 		return 0;
-	return wait_until_converged(cli_waiting(cli), c.deploy.reply->stack_id,
-				    0 /* all services */,
-				    /* rollback_requested */ true, err);
+	cli_waiting(cli)->first_bad_change = c.deploy.reply->first_bad_change;
+	int rc = wait_until_converged(cli_waiting(cli), c.deploy.reply->stack_id,
+				      0 /* all services */,
+				      /* rollback_requested */ true, err);
+
+	if (rc != 0)
+		way_back_print_after_rollback(cli_waiting(cli), c.deploy.facts.stack_name);
+	return rc;
 }
 
 static int read_deploy_options(struct deploy_command *c, struct sw_error *err)

@@ -334,8 +334,9 @@ static int wait_for_services(struct waiting *waiting, uint64_t stack_id, uint64_
 				    .start_is_enough = is_up && dialect()->start_is_enough,
 				    .fails_on_unhealthy = dialect()->fails_on_unhealthy},
 			  .excuses_jobs = rollback_requested && stack_id != 0,
-			  .offers_undo = waiting->data_change != NULL &&
-					 waiting->data_change->n_backups > 0,
+			  .offers_undo = waiting->data_change != NULL
+						 ? waiting->data_change->n_backups > 0
+						 : waiting->first_bad_change != 0,
 			  .has_replaced_data = waiting->has_replaced_data,
 			  .keeps_specs = waiting->keeps_specs,
 			  .awaits_moves = waiting->moves_tasks,

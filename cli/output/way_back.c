@@ -118,6 +118,17 @@ static bool project_lacks_way_back(struct client *client, const char *project)
 	       way_back_is_missing(client, stack->id);
 }
 
+void way_back_print_after_rollback(const struct waiting *waiting, const char *stack)
+{
+	if (waiting->first_bad_change != 0)
+		fprintf(waiting->out->err,
+			"The earlier release may be unable to use the present data. An undo also "
+			"returns "
+			"the data to the backup, and sets the later writes aside.\n"
+			"To undo, run: swarmctl stack undo %s d%" PRIu64 "\n",
+			stack, waiting->first_bad_change);
+}
+
 void way_back_print_choices(const struct waiting *waiting)
 {
 	const Pb__DataChange *e = waiting->data_change;

@@ -20,3 +20,5 @@ void way_back_print_choices(const struct waiting *waiting);
 
 /** Whether "stack rollback" would be refused for lack of a generation. False if that is not known. */
 bool way_back_is_missing(struct client *client, uint64_t stack_id);
+/** After a rollback has failed, names the undo that also returns the data, if there is one. */
+void way_back_print_after_rollback(const struct waiting *waiting, const char *stack);

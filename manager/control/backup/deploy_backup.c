@@ -262,6 +262,8 @@ void deploy_backup_note_rollback(struct deployment *d)
 
 	if (command == NULL)
 		return;
+	if (caller == NULL || !caller->is_scoped)
+		d->reply->first_bad_change = e->number;
 	msg_add(&d->reply->notes, &d->reply->n_notes,
 		sw_asprintf(
 			"The data stays as it is. To also return it to the backup before d%llu, "
