@@ -67,7 +67,7 @@ compile_client() { # VERSION
 	# CMake reads this file just after the project's own version is set.
 	if [ -n "$1" ]; then echo "set(PROJECT_VERSION $1)"; fi >"$work_dir/version.cmake"
 	cmake -S "$repo_dir" -B "$work_dir/build" -G Ninja -DSW_CLIENT_ONLY=ON -DCMAKE_PREFIX_PATH="$prefixes" \
-		-DCMAKE_PROJECT_INCLUDE="$work_dir/version.cmake" &&
+		-DSW_STOCK_TOOLS=ON -DCMAKE_PROJECT_INCLUDE="$work_dir/version.cmake" &&
 		cmake --build "$work_dir/build" --target swarmctl
 }
 

@@ -30,7 +30,7 @@ forget_users_settings() {
 build_release() {
 	mkdir -p "$repo_dir/build"
 	# shellcheck disable=SC2016 # the inner shell expands its own arguments
-	run_build "$repo_dir/build/release.log" sh -c 'cd "$1" && shift && cmake --preset release &&
+	run_build "$repo_dir/build/release.log" sh -c 'cd "$1" && shift && cmake --preset release -DSW_STOCK_TOOLS=ON &&
 		cmake --build --preset release --target "$@"' sh "$repo_dir" "${@:-all}"
 }
 
