@@ -19,6 +19,10 @@ struct projects {
 	struct sw_list fetches, uses;
 	struct sw_timer watch_timer;
 	bool is_watching; /* a look at the unchanged places is due or in progress */
+	int inotify_fd;   /* reports writes to the top level of those places; -1 if there is none */
+	uv_poll_t inotify_poll;
+	bool is_looking;     /* such a look is in progress */
+	bool has_seen_write; /* since the last look began */
 	struct sw_timer upkeep_timer;
 	uint64_t collected_ms; /* when unused trees were last looked for */
 };

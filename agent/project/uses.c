@@ -8,6 +8,9 @@
 #include "proto/data/project_mount.h"
 #include "proto/msg.h"
 
+#include <sys/inotify.h>
+#include <unistd.h>
+
 enum { FETCH_PATIENCE_MS = 60000 };
 /* Watching pauses for this many times the processor time that it took, within these bounds. */
 enum { WATCH_REST_FACTOR = 100, WATCH_MIN_MS = 500, WATCH_MAX_MS = 10000 };
@@ -77,11 +80,39 @@ struct watch {
 	struct projects *projects;
 	struct sw_strmap mounts; /* source -> a copy of its Pb__Mount; NULL once found changed */
 	uint64_t cost_ms;
+	bool is_early; /* a write has brought it forward */
 };
 
 static bool is_watched(const struct use *u, size_t i)
 {
 	return u->public.places != NULL && u->public.places[i].is_unchanged;
+}
+
+/*
+ * An undo and a backup must know that a folder holds data, and can come right after its first write.
+ * That is usually at the top level. Only the regular looks find the others, or all if this fails.
+ */
+static void listen_for_writes(const struct use *u)
+{
+	const uint32_t kinds =
+		IN_CREATE | IN_MODIFY | IN_MOVE | IN_DELETE | IN_ONESHOT | IN_DONT_FOLLOW;
+
+	for (size_t i = 0; !u->public.has_ended && i < u->spec->n_mounts; i++)
+		if (is_watched(u, i))
+			inotify_add_watch(u->projects->inotify_fd, u->public.places[i].path, kinds);
+}
+
+static void watch_on_write(uv_poll_t *poll, int status, int kinds)
+{
+	struct projects *p = container_of(poll, struct projects, inotify_poll);
+	char events[4096];
+
+	(void)kinds;
+	if (status != 0 || (read(p->inotify_fd, events, sizeof events) < 0 && errno != EAGAIN))
+		uv_poll_stop(poll);
+	p->has_seen_write = true;
+	if (!p->is_looking)
+		sw_timer_set(&p->watch_timer, 0);
 }
 
 static void watch_in_thread(void *arg)
@@ -119,9 +150,14 @@ static void watch_on_done(void *arg)
 				has_changed = true;
 			}
 		}
+		if (!w->is_early) /* or files that come and go would cause look after look */
+			listen_for_writes(u);
 		if (has_changed)
 			u->on_change(u->arg);
 	}
+	if (w->projects->has_seen_write)
+		rest_ms = 0;
+	w->projects->is_looking = false;
 	sw_timer_set(&w->projects->watch_timer, rest_ms < WATCH_MAX_MS ? rest_ms : WATCH_MAX_MS);
 	sw_strmap_fini(&w->mounts, free_mount);
 	free(w);
@@ -130,8 +166,9 @@ static void watch_on_done(void *arg)
 static void watch_on_timer(struct sw_timer *timer)
 {
 	struct projects *p = container_of(timer, struct projects, watch_timer);
-	struct watch w = {p};
+	struct watch w = {p, .is_early = p->has_seen_write};
 
+	p->has_seen_write = false;
 	sw_list_each (l, &p->uses) {
 		const struct use *u = use_of(l);
 
@@ -141,7 +178,7 @@ static void watch_on_timer(struct sw_timer *timer)
 				sw_strmap_set(&w.mounts, u->spec->mounts[i]->source,
 					      msg_clone(&u->spec->mounts[i]->base));
 	}
-	p->is_watching = w.mounts.n_entries > 0;
+	p->is_watching = p->is_looking = w.mounts.n_entries > 0;
 	if (p->is_watching)
 		projects_queue_work(p, watch_in_thread, watch_on_done, sw_memdup(&w, sizeof w));
 }
@@ -189,6 +226,7 @@ static void use_on_step_done(void *arg)
 	if (!u->projects->is_watching)
 		sw_timer_set(&u->projects->watch_timer, WATCH_MIN_MS);
 	u->projects->is_watching = true;
+	listen_for_writes(u);
 	u->on_change(u->arg);
 }
 
@@ -281,4 +319,7 @@ void uses_init(struct projects *p)
 	p->ops = (struct project_ops){use_open, use_start, use_close};
 	sw_list_init(&p->uses);
 	sw_timer_init(&p->watch_timer, p->env.loop, NULL, watch_on_timer);
+	p->inotify_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+	if (p->inotify_fd >= 0 && uv_poll_init(p->env.loop, &p->inotify_poll, p->inotify_fd) == 0)
+		uv_poll_start(&p->inotify_poll, UV_READABLE, watch_on_write);
 }
