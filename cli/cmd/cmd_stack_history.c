@@ -1,6 +1,7 @@
 /* `stack history`: a stack's generations, and the entries about its data (docs/protocols/history.md). */
 #include "cli/cmd/cmd.h"
 
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/json.h"
@@ -254,6 +255,8 @@ static json_t *entry_row(const Pb__HistoryItem *item)
 static json_t *deploy_row(const struct past *p, size_t i)
 {
 	const Pb__StackGeneration *g = nth_generation(p, i);
+
+	SW_ASSERT(p->stack != NULL); /* a project that is not deployed has no generations */
 	json_t *row = generation_row(g, nth_generation(p, i + 1), p->stack, p->is_failing);
 
 	if (p->entries != NULL)
