@@ -9,7 +9,6 @@ from pathlib import Path
 
 LAB_SCRIPT = Path(__file__).resolve().parents[2] / "deploy/lab"
 MANAGER = "n1"
-WORKERS = ["n2", "n3", "n4"]
 TIME_LIMIT_S = 70  # restored managers may wait a minute for a node that has left
 
 interrupted = threading.Event()  # once set, every wait fails, so that each lab is taken down
@@ -44,25 +43,24 @@ class Lab:
     def log(self, text):
         self.transcript.append(f"{time.strftime('%H:%M:%S', time.gmtime())} {text}")
 
-    def run(self, *args, cwd=None, may_fail=False, quiet=False, meanwhile=None):
-        """Runs deploy/lab, and returns its exit status and output. Calls meanwhile(seconds) while it runs."""
-        command = shlex.join(map(str, args)) + (f"  # in {cwd.relative_to(self.work_dir)}" if cwd else "")
+    def run(self, *args, may_fail=False, quiet=False):
+        """Runs deploy/lab, and returns its exit status and output."""
+        command = shlex.join(map(str, args))
         with tempfile.TemporaryFile() as file:  # daemons would inherit a pipe, and keep it open
             def output():
                 return os.pread(file.fileno(), 1 << 24, 0).decode(errors="replace").rstrip()
 
             if not quiet:
                 self.log(f"$ {command}")
-            process = subprocess.Popen([LAB_SCRIPT, *map(str, args)], cwd=cwd or self.work_dir, env=self.env,
+            process = subprocess.Popen([LAB_SCRIPT, *map(str, args)], cwd=self.work_dir, env=self.env,
                                        stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True)
             try:
-                for elapsed in polls(lambda: f"{command} has not ended:\n{output()}"):
+                for _ in polls(lambda: f"{command} has not ended:\n{output()}"):
                     try:
                         process.wait(0.5)
                         break
                     except subprocess.TimeoutExpired:
-                        if meanwhile:
-                            meanwhile(elapsed)
+                        pass
             finally:
                 if process.poll() is None:
                     os.killpg(process.pid, 9)

@@ -39,6 +39,13 @@ class History:
         self.latest = new or self.latest
         return new
 
+    def note_fault(self, before: Moment, after: Moment, projects: set[str]) -> None:
+        """A fault may take kept data with it, and a move changes directories without replacing their data."""
+        self.read_new(projects, before, after, False, [])
+        self.latest = []
+        for entry in self.entries:
+            entry.has_lost_nodes = True
+
     def note_loss(self, restored_projects: set[str]) -> None:
         """The cluster is back as it was last saved, and each restore since has taken the next number."""
         numbers = {project: self.read_numbers(project) for project in {entry.project for entry in self.entries}}

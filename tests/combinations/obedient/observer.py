@@ -1,6 +1,7 @@
 """Looks at the site after each command, and hands what it sees to the rules."""
 import json
 import re
+import threading
 import time
 from collections import Counter
 from collections.abc import Iterable
@@ -35,6 +36,7 @@ class Observer:
         self.caches: list[str] = []  # the deployed services with an anonymous volume
         self.job: Job | None = None
         self.write_times: dict[str, float] = {}  # by row
+        self.write_lock = threading.Lock()  # during a fault, another thread writes
         self.in_force = [Policies()]  # since the last look at the repository
         self.policy_at: dict[str, Policy] = {}  # by the place at which the data is mounted
         self.snapshots: list[Snapshot] = []
@@ -124,6 +126,7 @@ class Observer:
         for row in written if root else []:
             try:
                 (root / place[1:] / row).write_text(f"{row}\n")
+                (root / place[1:]).stat()  # a program that has ended meanwhile acknowledges nothing
             except OSError:
                 return
             if service == neighbor.NAME:  # rule 9 says what it must go on seeing

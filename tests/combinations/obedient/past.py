@@ -10,6 +10,7 @@ from lab import Failure, Lab, polls
 
 from . import neighbor, printed
 from .facts import DAY_S, Finding, Keep, describe, rows
+from .faults import Faults
 from .observer import Observer
 from .overlap import SecondCommand
 from .programs import find_running, read_disks, read_identities
@@ -18,13 +19,14 @@ from .site import Site
 from .undos import Entry, is_kept
 from .user import User
 
-RULES = (1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)
+RULES = (1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13)
 KINDS = {
     "days": 7, "minutes": 1, "week": 1, "backup": 6, "policy": 6, "rename-volume": 1.5, "rename-project": 3,
     "mistake": 1.5, "undo": 0, "upgrade": 1, "migration": 1, "add-volume": 1, "run": 0.5, "down": 0.5, "up": 0.5,
     "rollback": 1.5, "restore": 3, "loss": 0.5, "bad-migration": 0, "take-back": 0, "tidy": 0,
     "guard": 0, "forget": 0,
     "neighbor": 0, "rename-cache": 0, "promote": 0, "update": 0, "adopt": 0, "overlap": 0, "pause": 0,
+    "move": 0, "kill": 0, "rejoin": 0, "retire": 0, "old-disk": 0, "restore-managers": 0, "prune": 0,
 }
 # The lower seeds stay the pasts that they are. From this one on, about half have `before: deploy`, and these weights apply.
 FIRST_SEED_WITH_UNDOS = 10000
@@ -40,6 +42,9 @@ CAREFUL_KINDS = {"guard": 30, "forget": 8, "rollback": 5, "take-back": 4}
 FIRST_WIDE_SEED = 200000
 WIDE_KINDS = {"days": 1.5, "week": 0.3, "policy": 1, "rename-volume": 1.5, "bad-migration": 5, "take-back": 5, "restore": 5,
               "up": 2, "neighbor": 2, "rename-cache": 3, "promote": 6, "update": 3, "adopt": 3, "overlap": 5, "pause": 2}
+# From this one on, about half of the steps are faults. Each is a method in faults.py.
+FIRST_SEED_WITH_FAULTS = 300000
+FAULTS = {"move": 10, "kill": 8, "rejoin": 8, "retire": 8, "old-disk": 10, "restore-managers": 8, "prune": 3}
 # The ways to deploy an edit, with their weights.
 WAYS = {("up",): 8, ("carry",): 2, ("down", "up"): 1, ("part", "up"): 1, ("part",): 1, ("run", "up"): 1,
         ("down", "run", "up"): 2}
@@ -51,9 +56,11 @@ class Past:
         self.lab, self.seed, self.kinds, self.rules = lab, seed, kinds, rules
         self.steps: list[str] = []
         self.random = random.Random(seed)
-        self.is_wide = seed >= FIRST_WIDE_SEED
+        self.is_wide, self.has_faults = seed >= FIRST_WIDE_SEED, seed >= FIRST_SEED_WITH_FAULTS
+        if self.has_faults:  # after a loss, the manager would have the data
+            self.kinds = [kind for kind in kinds if kind != "loss"]
         additions = self.draw_additions(random.Random(f"{seed}.additions")) if self.is_wide else {}
-        self.site = Site(lab, has_terminal=seed % 2 == 1, n_nodes=3 if additions.get("has_standby") else 2)
+        self.site = Site(lab, has_terminal=seed % 2 == 1, n_nodes=3 if self.has_faults or additions.get("has_standby") else 2)
         self.observer = Observer(self.site, self.steps)
         self.user = User(self.site, self.observer, Project(
             "shop", self.random.choice(KEEPS + [Keep(last=30)] * 5 + [None] * 3),
@@ -96,6 +103,8 @@ class Past:
             is_possible = {"neighbor": file.shared_volume, "rename-cache": file.cache, "promote": file.has_standby,
                            "adopt": self.list_adoptable(), "overlap": self.observer.snapshots}
             weights |= {kind: weight if is_possible.get(kind, True) else 0 for kind, weight in WIDE_KINDS.items()}
+        if self.has_faults:
+            weights |= FAULTS
         if not self.observer.deployed:
             weights = {"up": 4, "restore": 2, "days": 0.5, "loss": 0.5, "take-back": 3 * self.has_undos}
         elif self.last_good or self.observer.is_any_failing():
@@ -111,7 +120,11 @@ class Past:
         self.random = self.user.random = random.Random(f"{self.seed}.{len(self.steps)}")
         self.steps.append(kind)
         self.lab.log(f"== step {len(self.steps) - 1}: {kind}")
-        getattr(self, "step_" + kind.replace("-", "_"))()
+        if kind in FAULTS:
+            faults = Faults(self.site, self.observer, self.user)
+            faults.undergo(getattr(faults, kind.replace("-", "_")), self.write_everywhere)
+        else:
+            getattr(self, "step_" + kind.replace("-", "_"))()
         if self.user.is_careful and not self.last_good and "db" in self.observer.deployed and self.user.was_stopped:
             self.user.file = replace(self.observer.deployed["db"], app_fails=False)  # gives the edit up
         # Nobody looks at the status after every command, and least of all after a mistake that has gone unnoticed.
@@ -128,6 +141,14 @@ class Past:
             self.observer.write(name, f"/{name}", [self.observer.writes.new_row()])
         for place in neighbor.MOUNTS.values() if self.user.file.shared_volume else []:
             self.observer.write(neighbor.NAME, place, [self.observer.writes.new_row()])
+
+    def write_everywhere(self) -> None:
+        """Draws nothing, because it runs beside a step that does."""
+        places = [(service, mount.place) for service, file in self.observer.deployed.items()
+                  for mount in file.mounts(service).values()]
+        with self.observer.write_lock:
+            for service, place in places + [(name, f"/{name}") for name in self.observer.caches]:
+                self.observer.write(service, place, [self.observer.writes.new_row()])
 
     # ---- deploys ----
 
@@ -154,16 +175,16 @@ class Past:
         file = self.user.file
         self.user.note(", ".join(f"{key} = {getattr(file, key)}" for key in
                                  ("backs_up_first", "has_job", "has_standby", "cache", "shared_volume") if getattr(file, key)))
-        if file.has_standby:
+        if file.has_standby or self.has_faults:
             self.lab.ctl("node", "update", "--availability", "pause", "n1")
         if file.shared_volume == "external":
             self.step_neighbor()
         self.step_up()
         if file.shared_volume == "own":
             self.step_neighbor()
-        if file.has_standby:
+        if file.has_standby and not self.has_faults:
             self.lab.ctl("node", "update", "--availability", "active", "n1")
-            self.wait_for_standbys()
+        self.wait_for_standbys()
 
     def step_neighbor(self) -> None:
         """Takes the neighbor down, or brings it up."""
@@ -498,7 +519,7 @@ class Past:
     def step_loss(self) -> None:
         self.pass_time(60)  # for the save that follows the last deploy
         self.user.lost_disks = read_disks(self.lab)
-        self.site.lose_nodes()
+        self.site.lose_nodes(self.site.nodes)
         self.observer.snapshots = self.site.repository.snapshots()
         self.observer.writes.excuse_all_but(self.observer.backed_up())
         origin = printed.find_latest_origin(self.user.run(*self.site.init_arguments()).text)

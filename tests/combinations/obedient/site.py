@@ -142,14 +142,14 @@ class Site:
 
     # ---- the cluster's loss ----
 
-    def lose_nodes(self) -> None:
-        for node in self.nodes:
+    def lose_nodes(self, nodes: list[str]) -> None:
+        for node in nodes:
             self.lab.run("kill", node, "all")
             for path in (self.lab.state_dir / node).iterdir():
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
         for lock in (self.repository.path / "locks").iterdir():  # restic would wait half an hour of real time for it
             lock.unlink()
-        self.lab.run("reboot", *self.nodes)
+        self.lab.run("reboot", *nodes)
 
     def init_arguments(self) -> list[str]:
         return ["init", *JOIN_OPTIONS, "192.168.77.1", "--from-target", str(self.repository.path), "--password-file",
