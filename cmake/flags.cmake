@@ -13,6 +13,15 @@ if(CMAKE_C_COMPILER_ID MATCHES "Clang")
 	target_compile_options(sw_flags INTERFACE -Wno-gnu-variable-sized-type-not-at-end)
 endif()
 
+# Since GCC 15, {0} clears only the first member of a union. The code that protoc-c generates needs all of a oneof
+# cleared, or unpacking frees a wild pointer. Padding is cleared too, so that none of the stack is sent or stored.
+include(CheckCompilerFlag)
+check_compiler_flag(C -fzero-init-padding-bits=all HAS_ZERO_INIT_OPTION)
+if(HAS_ZERO_INIT_OPTION)
+	set(SW_ZERO_INIT -fzero-init-padding-bits=all)
+endif()
+add_compile_options(${SW_ZERO_INIT})
+
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 if(SW_SANITIZE)
 	add_compile_options(-fsanitize=${SW_SANITIZE} -fno-sanitize-recover=all)

@@ -8,10 +8,11 @@ set(shim ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/swarm-shim)
 execute_process(COMMAND ${MUSL_GCC} -print-multiarch OUTPUT_VARIABLE multiarch OUTPUT_STRIP_TRAILING_WHITESPACE)
 if(CMAKE_C_COMPILER_ID STREQUAL GNU) # musl-gcc is a wrapper, which would otherwise call the distribution's gcc
 	set(real_gcc REALGCC=${CMAKE_C_COMPILER})
+	set(gcc_options ${SW_ZERO_INIT})
 endif()
 add_custom_command(OUTPUT ${shim}
 	COMMAND ${CMAKE_COMMAND} -E make_directory ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
-	COMMAND ${CMAKE_COMMAND} -E env ${real_gcc} ${MUSL_GCC} -std=gnu2x -D_GNU_SOURCE -Os -static -s -Wall -Wextra -Werror
+	COMMAND ${CMAKE_COMMAND} -E env ${real_gcc} ${MUSL_GCC} -std=gnu2x ${gcc_options} -D_GNU_SOURCE -Os -static -s -Wall -Wextra -Werror
 		-Wno-format-truncation -fno-asynchronous-unwind-tables -ffunction-sections
 		-Wl,--gc-sections -idirafter /usr/include -idirafter /usr/include/${multiarch}
 		-I ${PROJECT_SOURCE_DIR} ${shim_sources} -o ${shim}
