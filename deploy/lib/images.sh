@@ -1,15 +1,23 @@
 # Builds the busybox, nginx and redis images from Debian's packages, for use in the test lab's registry.
 # shellcheck shell=bash
 
+# copy_libraries ROOT PROGRAM: copies the libraries that the program loads into ROOT. An image has no ld.so.conf, so one
+# that this host finds elsewhere, such as a newer compiler's, goes to /usr/lib.
+copy_libraries() {
+	local lib target
+	for lib in $(ldd "$2" 2>/dev/null | grep -o '/[^ ]*'); do
+		case $lib in /lib* | /usr/lib*) target=$lib ;; *) target=/usr/lib/${lib##*/} ;; esac
+		[ -e "$1$target" ] || install -D -m 755 "$(readlink -f "$lib")" "$1$target"
+	done
+}
+
 # copy_programs ROOT PROGRAM...: copies each program, and the libraries that it loads, into ROOT.
 copy_programs() {
-	local root=$1 program lib
+	local root=$1 program
 	shift
 	for program; do
 		install -D -m 755 "$program" "$root$program"
-		ldd "$program" 2>/dev/null | grep -o '/[^ ]*' | while read -r lib; do
-			[ -e "$root$lib" ] || install -D -m 755 "$(readlink -f "$lib")" "$root$lib"
-		done
+		copy_libraries "$root" "$program"
 	done
 }
 

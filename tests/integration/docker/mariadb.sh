@@ -20,8 +20,6 @@ copy_mariadb() { # ROOT: adds the server and the client, with their libraries
 	libs=$from/usr/lib/$(uname -m)-linux-gnu:$from/lib/$(uname -m)-linux-gnu
 	for program in /usr/sbin/mariadbd /usr/bin/mariadb; do
 		install -D -m 755 "$from$program" "$root$program"
-		for lib in $(LD_LIBRARY_PATH=$libs ldd "$from$program" | grep -o '/[^ ]*'); do
-			[ -e "$root${lib#"$from"}" ] || install -D -m 755 "$(readlink -f "$lib")" "$root${lib#"$from"}"
-		done
+		LD_LIBRARY_PATH=$libs copy_libraries "$root" "$from$program"
 	done
 }

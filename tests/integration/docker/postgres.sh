@@ -22,9 +22,7 @@ copy_pg_programs() {
 	mkdir -p "$root$pg_dir/bin"
 	for name; do
 		cp "$debs_dir/root$pg_dir/bin/$name" "$root$pg_dir/bin/"
-		ldd "$debs_dir/root$pg_dir/bin/$name" | grep -o '/[^ ]*' | while read -r lib; do
-			[ -e "$root$lib" ] || install -D -m 755 "$(readlink -f "$lib")" "$root$lib"
-		done
+		copy_libraries "$root" "$debs_dir/root$pg_dir/bin/$name"
 	done
 }
 copy_pg_server() { # ROOT: adds the server, its user and its directories
