@@ -183,6 +183,49 @@ static int64_t find_start_of_deploy(const struct store *store, const Pb__Service
 	return s->update->started_ms;
 }
 
+/* Returns the generation that a rollback would return to, or NULL. */
+static const Pb__StackGeneration *find_way_back(const struct store *store, uint64_t stack_id)
+{
+	const Pb__Stack *stack = store_stack(store, stack_id);
+	const Pb__StackGeneration *newest = NULL;
+	struct store_iter it = {0};
+
+	for (const Pb__StackGeneration *g;
+	     stack != NULL && (g = store_next_generation(store, stack_id, &it)) != NULL;)
+		if (generation_is_way_back(g, stack->generation) &&
+		    (newest == NULL || g->generation > newest->generation))
+			newest = g;
+	return newest;
+}
+
+/* Returns NULL if there is no way back, or if that generation lacks the service. */
+static const Pb__ServiceSpec *find_spec_after_rollback(const struct store *store,
+						       const Pb__Service *s)
+{
+	const Pb__StackGeneration *g = find_way_back(store, s->stack_id);
+
+	return g != NULL ? stack_spec_find_service(g->spec, s->spec->name) : NULL;
+}
+
+/* The previous spec does not show this once a restart, such as a carry's, has followed the deploy. */
+static bool rollback_mounts_other_volume(const struct store *store, const Pb__Service *s)
+{
+	const Pb__ServiceSpec *earlier = find_spec_after_rollback(store, s);
+	const Pb__ContainerSpec *now = s->spec->task->container;
+
+	for (size_t i = 0; earlier != NULL && i < earlier->task->container->n_mounts; i++) {
+		const Pb__Mount *then = earlier->task->container->mounts[i];
+
+		for (size_t k = 0; then->type == PB__MOUNT_TYPE__MOUNT_VOLUME && k < now->n_mounts;
+		     k++)
+			if (!now->mounts[k]->read_only &&
+			    sw_streq(now->mounts[k]->target, then->target) &&
+			    !sw_streq(now->mounts[k]->source, then->source))
+				return true;
+	}
+	return false;
+}
+
 /* A stack's rollback also takes back the services whose updates have succeeded. */
 static bool deploy_has_changed_data(const struct store *store, const Pb__Service *failed)
 {
@@ -196,7 +239,8 @@ static bool deploy_has_changed_data(const struct store *store, const Pb__Service
 	     (s = store_next_stack_service(store, failed->stack_id, &it)) != NULL;) {
 		bool is_of_same_deploy = s->update != NULL && s->update->started_ms >= start_ms;
 
-		if (is_of_same_deploy && update_changes_data(s))
+		if ((is_of_same_deploy && update_changes_data(s)) ||
+		    rollback_mounts_other_volume(store, s))
 			return true;
 	}
 	return false;
@@ -360,18 +404,34 @@ static void advise_after_data_change(const struct survey *sv, Pb__Problem *probl
 /* Whether the stack has generations, but none that a rollback would return to. */
 static bool has_no_way_back(const struct store *store, uint64_t stack_id)
 {
-	const Pb__Stack *stack =
-		(const Pb__Stack *)store_get(store, PB__KIND__KIND_STACK, stack_id);
-	struct store_iter it = {0};
+	return store_stack(store, stack_id) != NULL &&
+	       store_next_generation(store, stack_id, &(struct store_iter){0}) != NULL &&
+	       find_way_back(store, stack_id) == NULL;
+}
 
-	if (stack == NULL ||
-	    store_next_generation(store, stack_id, &(struct store_iter){0}) == NULL)
-		return false;
-	for (const Pb__StackGeneration *g;
-	     (g = store_next_generation(store, stack_id, &it)) != NULL;)
-		if (generation_is_way_back(g, stack->generation))
-			return false;
-	return true;
+/* An undo has returned an image that refuses the service's present data, and a rollback would keep that image. */
+static bool is_rollback_futile(const struct store *store, const Pb__Service *s)
+{
+	const Pb__ServiceSpec *earlier = find_spec_after_rollback(store, s);
+	const char *image = s->spec->task->container->image;
+
+	return earlier != NULL && s->prev_spec != NULL && s->prev_spec->task != NULL &&
+	       sw_streq(earlier->task->container->image, image) &&
+	       !sw_streq(s->prev_spec->task->container->image, image);
+}
+
+static void roll_back_only_service(Pb__Problem *problem, const Pb__Service *s)
+{
+	sw_autofree char *of_stack =
+		sw_asprintf("swarmctl stack rollback %s", problem->rollback_stack);
+	sw_autofree char *command = sw_asprintf("swarmctl service rollback %s", s->spec->name);
+
+	msg_set_str(&problem->rollback_stack, "");
+	if (sw_streq(problem->command, of_stack))
+		problem_set_next_step(problem, sw_strdup(command));
+	for (size_t i = 0; i < problem->n_choices; i++)
+		if (sw_streq(problem->choices[i]->command, of_stack))
+			msg_set_str(&problem->choices[i]->command, command);
 }
 
 /* Returns a service that has the generation's update, and has not been rolled back or changed since. */
@@ -531,6 +591,8 @@ static void check_service(struct survey *sv, const struct condition *c)
 		hints.closest_fit = describe_closest_fit(sv, f->task);
 	Pb__Problem *problem = finding_describe(c, f, &hints);
 
+	if (*problem->rollback_stack != 0 && is_rollback_futile(sv->store, s))
+		roll_back_only_service(problem, s);
 	if (*problem->rollback_stack != 0 && deploy_has_changed_data(sv->store, s))
 		problem_look_before_rollback(problem, s);
 	if (f->kind == FINDING_ROLLED_BACK || is_paused_update(f))

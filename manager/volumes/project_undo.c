@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/places.h"
 #include "manager/volumes/joint_restore.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/project_restore.h"
@@ -21,6 +22,7 @@
 #include "manager/volumes/restore_scope.h"
 #include "manager/volumes/undo_release.h"
 #include "proto/backup/backup_snapshot.h"
+#include "proto/service_state.h"
 #include "proto/volume_name.h"
 
 #include <inttypes.h>
@@ -210,6 +212,27 @@ static void add_staying_rows(const struct undo *u, char *const *present)
 			add_staying_row(u, u->entry->pieces[i]->source);
 }
 
+/* A program may have converted its files, and only the earlier one knows whether it can use those. */
+static void doubt_staying_data(const struct undo *u)
+{
+	const Pb__StackGeneration *g =
+		store_tx_get(u->tx, PB__KIND__KIND_STACK_GENERATION, u->entry->generation_id);
+
+	for (size_t i = 0; g != NULL && u->reply->generation != 0 && i < u->reply->n_data; i++) {
+		const Pb__UndoneData *row = u->reply->data[i];
+		sw_automsg Pb__BackupItem *item = project_describe_data(u->tx, row->name, NULL);
+		const Pb__ServiceSpec *spec = stack_spec_find_service(g->spec, item->service);
+		sw_autofree char *earlier = spec != NULL ? service_image_line(spec) : NULL;
+
+		if (row->action == PB__UNDO_ACTION__UNDO_STAYS && earlier != NULL &&
+		    !sw_streq(earlier, item->image))
+			msg_add(&u->reply->doubts, &u->reply->n_doubts,
+				sw_asprintf("%s has run on %s, which stays. %s returns to %s, "
+					    "which may be unable to use that",
+					    item->image, row->shown, item->service, earlier));
+	}
+}
+
 static int compare_rows(const void *a, const void *b)
 {
 	return strcmp((*(Pb__UndoneData *const *)a)->shown, (*(Pb__UndoneData *const *)b)->shown);
@@ -283,6 +306,7 @@ static int begin(struct undo *u, struct sw_error *err)
 	doubt_neighbors(u);
 	add_staying_rows(u, present);
 	complete_rows(u);
+	doubt_staying_data(u);
 	u->reply->key = make_key(u);
 	return 0;
 }

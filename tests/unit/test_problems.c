@@ -715,6 +715,44 @@ static void a_resumed_update_still_belongs_to_its_deploy(void **state)
 	tear_down();
 }
 
+#define TWO_GENERATIONS(first_task)                                                           \
+	"STACK shop generation: 3; STACK_GENERATION g stack_id: shop generation: 3 spec { };" \
+	"STACK_GENERATION f stack_id: shop generation: 1 spec { services { " first_task " } };"
+
+static void a_rollback_still_hides_data_after_a_restart(void **state)
+{
+	(void)state;
+	set_up();
+	apply(TWO_GENERATIONS(
+		"name: shop_other task { container { mounts { type: MOUNT_VOLUME "
+		"source: shop_old target: \"/db\" } } }") "SERVICE other stack_id: shop spec { "
+							  "name: shop_other task { container { "
+							  "mounts { "
+							  "type: MOUNT_VOLUME source: shop_new "
+							  "target: \"/db\" } } } };"
+							  "SERVICE shop prev_spec { } update { "
+							  "state: UPDATE_PAUSED is_of_stack: true "
+							  "}");
+	expect_listed("update-paused", "", "swarmctl stack data shop");
+	tear_down();
+}
+
+static void a_service_that_an_undo_has_broken_goes_back_alone(void **state)
+{
+	(void)state;
+	set_up();
+	apply(TWO_GENERATIONS(
+		"name: shop_app task { container { image: old } }") "SERVICE app stack_id: shop "
+								    "spec { name: shop_app task { "
+								    "container { image: old } } } "
+								    "prev_spec { task { container "
+								    "{ image: new } } } "
+								    "update { state: UPDATE_PAUSED "
+								    "is_of_stack: true }");
+	expect_listed("update-paused", "", "swarmctl service rollback shop_app");
+	tear_down();
+}
+
 static void a_restore_is_the_next_step_only_while_no_copy_can_be_reached(void **state)
 {
 	(void)state;
@@ -977,6 +1015,8 @@ int main(void)
 		cmocka_unit_test(a_failed_restore_is_an_alert_until_the_next_change),
 		cmocka_unit_test(a_rollback_is_advised_only_if_it_has_a_target),
 		cmocka_unit_test(a_resumed_update_still_belongs_to_its_deploy),
+		cmocka_unit_test(a_rollback_still_hides_data_after_a_restart),
+		cmocka_unit_test(a_service_that_an_undo_has_broken_goes_back_alone),
 		cmocka_unit_test(a_restore_is_the_next_step_only_while_no_copy_can_be_reached),
 		cmocka_unit_test(a_service_that_fails_after_a_restore_is_offered_its_earlier_files),
 		cmocka_unit_test(
