@@ -325,7 +325,7 @@ static int follow(struct restoring *r, struct sw_error *err)
 	if (rc == 0)
 		fprintf(r->out->out, "The data of %s is restored.%s\n", r->stack,
 			keeps_replaced_data(r) ? " What it has replaced is kept." : "");
-	if (keeps_replaced_data(r))
+	if (keeps_replaced_data(r) || r->plan->was_under_way)
 		joint_follow_say_how_to_go_back(&f);
 	if (rc != 0 || !r->wish->brings_release)
 		return rc;

@@ -179,7 +179,7 @@ static json_t *generation_row(const Pb__StackGeneration *g, const Pb__StackGener
 	if (before != NULL && before->generation + 1 == g->generation)
 		describe_changes(g, before, s->name, &changes);
 	for (size_t i = 0; g->generation == s->generation && i < s->n_departed; i++)
-		add_change(&changes, s->name, "no longer runs in", s->departed[i]);
+		add_change(&changes, s->name, "later changed", s->departed[i]);
 	snprintf(generation_text, sizeof generation_text, "%llu",
 		 (unsigned long long)g->generation);
 	snprintf(n_services_text, sizeof n_services_text, "%zu", g->spec->n_services);

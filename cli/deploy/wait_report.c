@@ -8,9 +8,11 @@
 #include "cli/output/way_back.h"
 #include "proto/condition/findings.h"
 #include "proto/condition/task.h"
+#include "proto/condition/texts.h"
 #include "proto/container.h"
 #include "proto/container/compose_container.h"
 #include "proto/msg.h"
+#include "proto/service_state.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,6 +24,11 @@ enum {
 	LOG_TIMEOUT_MS = 30000, /* for all tasks; the node of a failing task is often overloaded */
 	LOG_TIMEOUT_MIN_MS = 1000,
 };
+
+static bool has_failed_by(const struct progress *p, enum finding_kind kind)
+{
+	return p->condition.failure.is_present && p->condition.failure.kind == kind;
+}
 
 static void print_task_status(const struct reporter *out, const Pb__Task *t, const Pb__Service *s)
 {
@@ -45,7 +52,10 @@ static void print_why_not_converged(const struct reporter *out, const struct wai
 	for (size_t i = 0; i < tasks.n; i++) {
 		const Pb__Task *t = tasks.items[i];
 
-		if (task_phase(t) < PHASE_STOPPING && !task_is_up(t) && t != p->problem_task)
+		bool is_explained = *t->message == 0 && has_failed_by(p, FINDING_ROLLED_BACK);
+
+		if (task_phase(t) < PHASE_STOPPING && !task_is_up(t) && t != p->problem_task &&
+		    !is_explained)
 			print_task_status(out, t, s);
 	}
 	if (p->problem_task != NULL && !p->condition.has_converged)
@@ -137,11 +147,6 @@ static void print_what_runs(const struct reporter *out, const struct wait_scope 
 			s->spec->name, n_old, n_old == 1 ? "" : "s", n_new);
 }
 
-static bool has_failed_by(const struct progress *p, enum finding_kind kind)
-{
-	return p->condition.failure.is_present && p->condition.failure.kind == kind;
-}
-
 /* Returns the command that `status` gives for the same service. The caller frees it. */
 static char *next_step_of(const struct wait_scope *scope, const struct condition *c)
 {
@@ -214,13 +219,16 @@ static void print_partial_release(const struct reporter *out, const struct wait_
 	struct ordered_map_iter it = ordered_map_begin(&scope->watch->services);
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(1 << 16);
 	const Pb__Service *kept = NULL;
-	size_t n_kept = 0, n_rolled_back = 0;
+	size_t n_kept = 0;
+	bool has_rollback = false, has_pause = false;
 
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
 		if (!wait_scope_includes(scope, s) || s->update == NULL ||
 		    s->update->started_ms < scope->terms.command_start_ms)
 			continue;
-		n_rolled_back += s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
+		has_rollback |= s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
+		has_pause |= s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED &&
+			     service_joint_update(s) != NULL;
 		if (s->update->state != PB__UPDATE_STATE__UPDATE_COMPLETED || service_is_job(s))
 			continue;
 		kept = s;
@@ -231,12 +239,13 @@ static void print_partial_release(const struct reporter *out, const struct wait_
 		kept != NULL ? msg_kv_get(kept->spec->labels, kept->spec->n_labels, STACK_LABEL)
 			     : NULL;
 
-	if (n_rolled_back == 0 || stack == NULL)
+	if ((!has_rollback && !has_pause) || stack == NULL)
 		return;
 	if (n_kept > KEPT_NAMES_MAX)
 		sw_buf_addf(&names, " and %zu more", n_kept - KEPT_NAMES_MAX);
 	fprintf(out->err, "%s keep%s the new version", sw_buf_str(&names), n_kept == 1 ? "s" : "");
-	if (!way_back_is_missing(scope->watch->client, kept->stack_id))
+	/* A service that has paused has had its own advice. */
+	if (!has_pause && !way_back_is_missing(scope->watch->client, kept->stack_id))
 		fprintf(out->err,
 			". To take back the whole release, run: swarmctl stack rollback %s", stack);
 	fputc('\n', out->err);
@@ -250,7 +259,10 @@ static const struct progress *find_cause_of_rollback(const struct progress *unfi
 	for (const struct progress *p = unfinished; p < unfinished + n; p++) {
 		if (!has_failed_by(p, FINDING_ROLLED_BACK))
 			continue;
-		if (p->culprit != NULL || p->condition.service->update->failed_task_id != 0)
+		const Pb__UpdateStatus *update = p->condition.service->update;
+		sw_autofree char *followed = rollback_find_culprit(update);
+
+		if (followed == NULL && (p->culprit != NULL || update->failed_task_id != 0))
 			return p;
 		first = first ?: p;
 	}

@@ -35,6 +35,7 @@
 #include "manager/http/maintenance.h"
 #include "manager/volumes/carry_plan.h"
 #include "manager/volumes/joint_restore.h"
+#include "manager/volumes/one_change.h"
 #include "manager/volumes/reunion.h"
 #include "proto/msg.h"
 
@@ -246,8 +247,11 @@ static int take_awaited_release(struct deployment *d, struct sw_error *err)
 {
 	const Pb__StackApplyRequest *r = d->request;
 
-	if (r->operation_id == 0 || r->dry_run)
+	if (r->dry_run)
 		return 0;
+	/* A deploy that finds nothing to change must not report success for a release that is about to go. */
+	if (r->operation_id == 0)
+		return one_change_check_stack(d->tx, d->stack_id, err);
 	if (d->control->writer != NULL && d->control->writer->is_scoped)
 		return sw_fail(err, SW_EDENIED, "only a full operator can go on with a restore");
 	return joint_restore_take_release(d->tx, d->spec->name, r->operation_id, err);

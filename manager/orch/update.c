@@ -596,9 +596,16 @@ static bool may_have_converted_data(const struct service_view *v)
 {
 	const Pb__JointUpdate *joint = service_joint_update(v->service);
 
-	for (size_t i = 0; (joint == NULL || !joint->is_of_file) && i < v->n_tasks; i++)
-		if (task_has_local_data(v->orch->store, v->service, v->tasks[i]))
+	for (size_t i = 0; (joint == NULL || !joint->is_of_file) && i < v->n_tasks; i++) {
+		const Pb__Task *t = v->tasks[i];
+		/* The history also has tasks of versions whose mounts are gone. */
+		bool is_of_earlier_version = task_has_ended(t) &&
+					     t->revision_id != v->service->revision_id &&
+					     t->revision_id != v->service->prev_revision_id;
+
+		if (!is_of_earlier_version && task_has_local_data(v->orch->store, v->service, t))
 			return true;
+	}
 	return false;
 }
 

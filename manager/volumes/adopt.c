@@ -19,6 +19,7 @@
 #include "manager/volumes/members.h"
 #include "manager/volumes/project_data.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/restore_scope.h"
 
 enum { SLOTS_MAX = 100 }; /* of a service, that are searched for a name */
 
@@ -289,6 +290,18 @@ static void describe_name(const struct adoption *a, const char *name, struct sw_
 	sw_buf_add_char(b, '\n');
 }
 
+/* The command names no project, so all of them are named. */
+static void name_projects(const struct adoption *a, const char *name, struct sw_buf *b)
+{
+	const char *stack;
+	sw_automsg Pb__BackupItem *item = project_describe_data(a->tx, name, &stack);
+	sw_autofree char *others =
+		*stack != 0 ? restore_scope_name_others(a->tx, name, stack) : NULL;
+
+	if (others != NULL)
+		sw_buf_addf(b, "That affects the stack %s and %s.\n", stack, others);
+}
+
 /* Returns the entry that has made the kept data, or NULL. */
 static const Pb__DataChange *find_maker(const struct adoption *a, const char *name)
 {
@@ -368,6 +381,7 @@ static void describe(const struct adoption *a, Pb__VolumeReply *reply)
 
 		if (goes_along(a, *name)) {
 			describe_name(a, *name, &b);
+			name_projects(a, *name, &b);
 		} else if (home != NULL) {
 			msg_add(&reply->warnings, &reply->n_warnings,
 				sw_asprintf("%s has no %s, which stays on %s. The tasks will wait "

@@ -54,7 +54,7 @@ static int refuse(const Pb__VolumeGroup *g, struct sw_error *err)
 		       what, project, project, way_out ?: "");
 }
 
-static int check_stack(const struct store_tx *tx, uint64_t stack_id, struct sw_error *err)
+int one_change_check_stack(const struct store_tx *tx, uint64_t stack_id, struct sw_error *err)
 {
 	const Pb__Stack *stack = store_tx_get(tx, PB__KIND__KIND_STACK, stack_id);
 	const Pb__VolumeGroup *g =
@@ -85,7 +85,7 @@ int one_change_check_tx(const struct store_tx *tx, struct sw_error *err)
 
 			if (stack_id == 0 || stack_id == checked_id)
 				continue;
-			if (check_stack(tx, stack_id, err) != 0)
+			if (one_change_check_stack(tx, stack_id, err) != 0)
 				return err->code;
 			checked_id = stack_id;
 		}

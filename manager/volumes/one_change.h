@@ -5,6 +5,9 @@
 
 /** Refuses an operator's transaction that changes such a project, unless it deploys the operation's own release. */
 int one_change_check_tx(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
+/** Likewise for one stack, even if the transaction leaves it as it is. */
+int one_change_check_stack(const struct store_tx *tx, uint64_t stack_id,
+			   struct sw_error *err) SW_MUST_CHECK;
 
 /* These take a group of such an operation. The caller frees the results. */
 

@@ -192,6 +192,16 @@ static void its_own_failure_still_returns_the_others(void **state)
 	assert_string_equal(running("web")->image, "app:1");
 }
 
+static void data_that_an_earlier_version_had_holds_nothing_back(void **state)
+{
+	(void)state;
+	release(APP("app:1") RUN("files", "app:1", "", ROWS));
+	release(APP("app:2") RUN("files", "app:2", "", ""));
+	up(APP("app:3") RUN("files", "app:3", "", ""));
+	crash("web");
+	assert_string_equal(running("files")->image, "app:2");
+}
+
 static void a_worker_that_was_broken_before_holds_back_no_fix(void **state)
 {
 	(void)state;
@@ -358,6 +368,7 @@ int main(void)
 		TEST(a_scheduled_job_returns_too),
 		TEST(a_service_that_has_run_on_its_data_stays),
 		TEST(its_own_failure_still_returns_the_others),
+		TEST(data_that_an_earlier_version_had_holds_nothing_back),
 		TEST(a_worker_that_was_broken_before_holds_back_no_fix),
 		TEST(a_failure_in_a_rollback_returns_no_other),
 		TEST(a_stack_keeps_dockers_rules),

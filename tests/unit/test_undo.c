@@ -282,6 +282,22 @@ static void test_a_neighbor_is_named(void **state)
 			    "the undo replaces shop_rows, and so affects the stack blog");
 }
 
+static void test_an_adoption_names_it_too(void **state)
+{
+	Pb__VolumeAdoptRequest r = PB__VOLUME_ADOPT_REQUEST__INIT;
+	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
+
+	(void)state;
+	report_kept();
+	deploy("name: \"blog\" " SERVICE("blog_look", ROWS, "db:1"));
+	r.volume = ROWS;
+	r.kept = ROWS ".kept-1";
+	assert_int_equal(handle_request(w, ctl_tx_for_volume_adopt, &r, reply), 0);
+	assert_string_equal(
+		strstr(reply->question, "That affects") ?: reply->question,
+		"That affects the stack shop and the stack blog.\nRun the tasks on n1?");
+}
+
 static void test_so_is_one_that_is_down(void **state)
 {
 	sw_automsg Pb__StackRemoveReply *reply = msg_new(&pb__stack_remove_reply__descriptor);
@@ -634,6 +650,7 @@ int main(void)
 		TEST(test_adopted_data_returns_to_its_series),
 		TEST(test_undone_data_returns_to_its_series),
 		TEST(test_a_neighbor_is_named),
+		TEST(test_an_adoption_names_it_too),
 		TEST(test_so_is_one_that_is_down),
 		TEST(test_a_yes_does_not_cover_a_later_neighbor),
 		TEST(test_a_limit_of_the_inventory_is_no_loss_of_data),

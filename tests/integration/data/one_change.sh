@@ -49,6 +49,7 @@ check "explain names it" output_matches "The data of shop is being replaced" des
 echo "== other commands"
 RELEASE=3 check "a deploy is refused" is_refused laptop up -d
 RELEASE=3 check "also without its backup" is_refused laptop up -d --no-backup
+RELEASE=2 check "and if it would change nothing" is_refused laptop up -d
 check "so is a rollback" is_refused laptop stack rollback --yes shop
 check "an update" is_refused laptop service update --env-add A=1 shop_db
 RELEASE=2 check "a one-off command" is_refused laptop compose run --rm import true

@@ -28,7 +28,7 @@ services:
     <<: *app
     command: sh -c '! grep -q crash /version /run/secrets/key && exec sleep 1d'
     depends_on: {migrate: {condition: service_completed_successfully}}
-  worker: {<<: *app, command: sleep 1d}
+  worker: {<<: *app, command: sh -c '! grep -q lazy /version && exec sleep 1d'}
 volumes: {rows: {}}
 secrets: {key: {external: true}}
 YML
@@ -52,8 +52,9 @@ check "a migration fails" exits_with 6 release unfit
 check "the worker has not been touched" output_is "$task" worker_task
 check "the web service crashes" output_matches "rolled back; run: swarmctl service logs shop_web" exits_with 6 release crash
 check "the worker has returned with it" output_is m1 in_worker /version
-check "the history says that the generation does not run" output_matches "no longer runs in w" ctl n1 stack history shop
-check "a secret makes it crash" output_matches "key has its earlier content again" exits_with 6 set_key crash
+check "the history says that the generation does not run" output_matches "later changed w" ctl n1 stack history shop
+check "the worker crashes" output_matches "rolled back; run: swarmctl service logs shop_worker" exits_with 6 release lazy
+check "a secret makes the web service crash" output_matches "key has its earlier content again" exits_with 6 set_key crash
 check "the worker has the earlier content" output_is good in_worker /run/secrets/key
 
 echo "== an undo"
