@@ -471,6 +471,9 @@ int ctl_check_and_copy_spec(struct control *c, struct store_tx *tx, uint64_t ser
 /** Creates a service, and returns its ID. */
 uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 			    uint64_t stack_id);
+/** Likewise, but a service of that name that was removed gets its anonymous volumes back. */
+void ctl_revive_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
+			uint64_t stack_id);
 /** The new revision joins the family of `parent`, or starts a new family if `parent` is NULL. */
 uint64_t ctl_new_revision(struct control *c, struct store_tx *tx, uint64_t service_id,
 			  const Pb__ServiceSpec *spec, const Pb__Revision *parent);

@@ -355,21 +355,40 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 	msg_set_str(&s->update->message, "update in progress");
 }
 
-uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
-			    uint64_t stack_id)
+static uint64_t create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
+			       uint64_t stack_id, uint64_t id)
 {
-	uint64_t awaited_id = awaited_find_service_id(tx, owned_spec->name);
 	Pb__Service *s = sw_new(Pb__Service);
 
 	pb__service__init(s);
-	s->id = awaited_id ?: ctl_new_id(c);
+	s->id = id;
 	s->spec = owned_spec;
 	s->stack_id = stack_id;
 	s->revision_id = ctl_new_revision(c, tx, s->id, owned_spec, NULL);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
+	return id;
+}
+
+uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
+			    uint64_t stack_id)
+{
+	uint64_t awaited_id = awaited_find_service_id(tx, owned_spec->name);
+	uint64_t id = create_service(c, tx, owned_spec, stack_id, awaited_id ?: ctl_new_id(c));
+
 	if (awaited_id != 0)
-		awaited_hand_over(tx, awaited_id);
-	return s->id;
+		awaited_hand_over(tx, id);
+	return id;
+}
+
+void ctl_revive_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
+			uint64_t stack_id)
+{
+	uint64_t former_id = awaited_find_former_id(tx, owned_spec->name);
+
+	if (former_id != 0)
+		awaited_return_volumes(tx, create_service(c, tx, owned_spec, stack_id, former_id));
+	else
+		ctl_create_service(c, tx, owned_spec, stack_id);
 }
 
 /*

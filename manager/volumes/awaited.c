@@ -53,6 +53,13 @@ static void record_user(struct store_tx *tx, const Pb__VolumeGroup *g, const Pb_
 	copies_record_placed(tx, s, &task, m->name);
 }
 
+static void learn_targets(struct store_tx *tx, const Pb__Service *s, Pb__TaskData *data)
+{
+	data->has_anonymous_volumes = true;
+	anonymous_learn_targets(tx, &(Pb__Task){.service_id = s->id, .revision_id = s->revision_id},
+				data);
+}
+
 void awaited_hand_over(struct store_tx *tx, uint64_t service_id)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
@@ -72,7 +79,70 @@ void awaited_hand_over(struct store_tx *tx, uint64_t service_id)
 		msg_free(&take_ptr(&g->members[0]->awaited_by)->base);
 		row_save(tx, g);
 	}
-	data->has_anonymous_volumes = true;
-	anonymous_learn_targets(
-		tx, &(Pb__Task){.service_id = service_id, .revision_id = s->revision_id}, data);
+	learn_targets(tx, s, data);
+}
+
+/* ---- a service that an undo brings back ---- */
+
+/* Returns where the service had this anonymous volume before it was removed, or NULL. */
+static const Pb__DataPlace *find_former_place(const Pb__VolumeCopy *c, const char *service)
+{
+	if (c->n_users > 0 || !volume_name_is_anonymous(c->name))
+		return NULL;
+	for (size_t i = 0; i < c->n_former_places; i++)
+		if (sw_streq(c->former_places[i]->service, service))
+			return c->former_places[i];
+	return c->hidden_from != NULL && sw_streq(c->hidden_from->service, service) ? c->hidden_from
+										    : NULL;
+}
+
+static uint64_t owner_of(const Pb__VolumeCopy *c)
+{
+	sw_autofree char *owner = anonymous_volume_owner(c->name);
+	uint64_t id = 0;
+
+	return owner != NULL && sw_id_parse(owner, &id) ? id : 0;
+}
+
+static const Pb__VolumeCopy *next_copy(const struct store_tx *tx, struct store_iter *it)
+{
+	return (const Pb__VolumeCopy *)store_next(store_tx_get_store(tx),
+						  PB__KIND__KIND_VOLUME_COPY, it);
+}
+
+uint64_t awaited_find_former_id(const struct store_tx *tx, const char *service)
+{
+	struct store_iter it = {0};
+	uint64_t latest_id = 0;
+	int64_t latest_ms = 0;
+
+	for (const Pb__VolumeCopy *c; (c = next_copy(tx, &it)) != NULL;) {
+		const Pb__DataPlace *place = find_former_place(c, service);
+		bool is_later = place != NULL && place->left_ms >= latest_ms;
+
+		if (is_later && store_tx_get(tx, PB__KIND__KIND_SERVICE, owner_of(c)) == NULL &&
+		    store_service(store_tx_get_store(tx), owner_of(c)) == NULL) {
+			latest_id = owner_of(c);
+			latest_ms = place->left_ms;
+		}
+	}
+	return awaited_find_service_id(tx, service) == 0 ? latest_id : 0;
+}
+
+void awaited_return_volumes(struct store_tx *tx, uint64_t service_id)
+{
+	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
+	sw_automsg Pb__TaskData *data = msg_new(&pb__task_data__descriptor);
+	struct store_iter it = {0};
+
+	for (const Pb__VolumeCopy *c; (c = next_copy(tx, &it)) != NULL;) {
+		const Pb__DataPlace *place = find_former_place(c, s->spec->name);
+
+		if (place == NULL || owner_of(c) != service_id)
+			continue;
+		msg_add_str(&data->anonymous_targets, &data->n_anonymous_targets, place->target);
+		copies_record_placed(tx, s, &(Pb__Task){.slot = place->slot, .node_id = c->node_id},
+				     c->name);
+	}
+	learn_targets(tx, s, data);
 }

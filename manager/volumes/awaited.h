@@ -12,3 +12,11 @@ uint64_t awaited_choose_service_id(const struct store_tx *tx, const char *servic
 uint64_t awaited_find_service_id(const struct store_tx *tx, const char *service);
 /** Call this for a service that was created with such an ID. Its tasks then find the volumes. */
 void awaited_hand_over(struct store_tx *tx, uint64_t service_id);
+
+/**
+ * Returns the ID that a removed service had, if it has left anonymous volumes and no restored ones await it. Else 0.
+ * An undo brings the service back under that ID.
+ */
+uint64_t awaited_find_former_id(const struct store_tx *tx, const char *service);
+/** Call this for a service that was created with such an ID. */
+void awaited_return_volumes(struct store_tx *tx, uint64_t service_id);

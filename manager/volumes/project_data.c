@@ -239,6 +239,15 @@ Pb__BackupItem *project_describe_data(const struct store_tx *tx, const char *nam
 	return item;
 }
 
+bool project_has_written(const char *project, const Pb__BackupItem *item)
+{
+	const char *rest = sw_skip_prefix(item->service, project);
+	bool is_of_neighbor =
+		*project != 0 && *item->service != 0 && (rest == NULL || *rest != '_');
+
+	return *item->image != 0 && !is_of_neighbor;
+}
+
 /* The service may have got another release just before its data is replaced. The caller frees the result. */
 static char *find_writers_image(const struct store_tx *tx, const struct history_change *change,
 				const Pb__BackupItem *item)
@@ -246,7 +255,7 @@ static char *find_writers_image(const struct store_tx *tx, const struct history_
 	const Pb__StackGeneration *replaced = history_find_replaced_release(tx, change);
 
 	if (replaced == NULL)
-		return sw_strdup(item->image);
+		return sw_strdup(project_has_written(change->project, item) ? item->image : "");
 	for (size_t i = 0; i < replaced->spec->n_services; i++)
 		if (sw_streq(replaced->spec->services[i]->name, item->service))
 			return service_image_line(replaced->spec->services[i]);

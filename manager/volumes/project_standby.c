@@ -66,18 +66,21 @@ static size_t count_standbys_on(const struct siblings *s, uint64_t node_id)
 
 /* ---- choosing the node ---- */
 
+static bool can_take(const struct store_tx *tx, const Pb__VolumeGroup *g, const Pb__Node *n)
+{
+	sw_auto(gathering) struct gathering x = {0};
+
+	if (n == NULL || g->primary_id == n->id)
+		return false;
+	members_gather_group(tx, g, &x);
+	return members_check_node(tx, NULL, g, &x, n, NULL) == 0;
+}
+
 static bool can_take_all(const struct store_tx *tx, const struct siblings *s, const Pb__Node *n)
 {
-	for (size_t i = 0; i < s->n; i++) {
-		const Pb__VolumeGroup *g = s->groups[i];
-		sw_auto(gathering) struct gathering x = {0};
-
-		if (g->primary_id == n->id)
+	for (size_t i = 0; i < s->n; i++)
+		if (!can_take(tx, s->groups[i], n))
 			return false;
-		members_gather_group(tx, g, &x);
-		if (members_check_node(tx, NULL, g, &x, n, NULL) != 0)
-			return false;
-	}
 	return true;
 }
 
@@ -176,7 +179,50 @@ static char *explain_split(const struct store_tx *tx, const struct siblings *s)
 		"volume move\"");
 }
 
-char *project_standby_explain_split(const struct store *s, int64_t now_ms, const Pb__VolumeGroup *g)
+/* Returns how many moves it takes until the node can have all standbys, or 0 if none would lead there. */
+static size_t count_moves_to_free(const struct store_tx *tx, const struct siblings *s,
+				  uint64_t node_id)
+{
+	const Pb__Node *n = store_node(store_tx_get_store(tx), node_id);
+	size_t n_moves = 0;
+
+	for (size_t i = 0; i < s->n; i++) {
+		if (s->groups[i]->primary_id == node_id)
+			n_moves++;
+		else if (!can_take(tx, s->groups[i], n))
+			return 0;
+	}
+	return n_moves;
+}
+
+/* Returns the first of the fewest moves that free a node, or NULL. */
+static char *advise_move(const struct store_tx *tx, const struct siblings *s)
+{
+	const struct store *store = store_tx_get_store(tx);
+	size_t n_fewest = SIZE_MAX;
+	char *command = NULL;
+
+	for (size_t i = 0; s->n <= PROJECT_STANDBY_GROUPS_MAX && i < s->n; i++) {
+		const Pb__VolumeGroup *g = s->groups[i];
+		size_t n_moves = count_moves_to_free(tx, s, g->primary_id);
+
+		for (size_t k = 0; n_moves != 0 && n_moves < n_fewest && k < s->n; k++) {
+			uint64_t to_id = s->groups[k]->primary_id;
+
+			if (!can_take(tx, g, store_node(store, to_id)))
+				continue;
+			sw_autofree char *move = tie_command("move", g->members[0]->name);
+
+			free(command);
+			command = sw_asprintf("%s %s", move, row_node_name(store, to_id));
+			n_fewest = n_moves;
+		}
+	}
+	return command;
+}
+
+char *project_standby_explain_split(const struct store *s, int64_t now_ms, const Pb__VolumeGroup *g,
+				    char **ret_command)
 {
 	if (*group_policy(g)->standby_project == 0)
 		return NULL;
@@ -184,6 +230,7 @@ char *project_standby_explain_split(const struct store *s, int64_t now_ms, const
 	sw_auto(siblings) struct siblings all = find_siblings(tx, g);
 	char *why = all.groups[0] == g ? explain_split(tx, &all) : NULL;
 
+	*ret_command = why != NULL ? advise_move(tx, &all) : NULL;
 	store_tx_free(tx);
 	return why;
 }

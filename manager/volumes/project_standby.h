@@ -15,6 +15,9 @@ void project_standby_release_if_left(const struct store_tx *tx, Pb__VolumeGroup 
 /* The caller frees the results of these. */
 /** Returns the project's command for a promotion of the group, or NULL if it has no such standby. */
 char *project_standby_advise(const Pb__VolumeGroup *g);
-/** For the first group of a project whose standbys can't have one instant, says why. Otherwise returns NULL. */
-char *project_standby_explain_split(const struct store *s, int64_t now_ms,
-				    const Pb__VolumeGroup *g);
+/**
+ * For the first group of a project whose standbys can't have one instant, says why. Otherwise returns NULL.
+ * Sets `ret_command` if a move leads to one.
+ */
+char *project_standby_explain_split(const struct store *s, int64_t now_ms, const Pb__VolumeGroup *g,
+				    char **ret_command);

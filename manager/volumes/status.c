@@ -120,7 +120,11 @@ static void check_standby(const struct alert_search *a, const Pb__VolumeGroup *g
 	const Pb__GroupMirror *m = group_find_standby(g);
 	const char *name = g->members[0]->name;
 
-	if (group_policy(g)->standby_every_ms == 0 || a->now_ms < standby_due_ms(g))
+	/* The data has gone with its node. If a task needs it, that task's service has the alert. */
+	bool has_nothing_to_copy = m == NULL && store_node(a->store, g->primary_id) == NULL;
+
+	if (group_policy(g)->standby_every_ms == 0 || a->now_ms < standby_due_ms(g) ||
+	    has_nothing_to_copy)
 		return;
 	if (m == NULL)
 		report_no_standby(a, g);
@@ -139,12 +143,14 @@ static void check_standby(const struct alert_search *a, const Pb__VolumeGroup *g
 
 static void check_project_standby(const struct alert_search *a, const Pb__VolumeGroup *g)
 {
-	sw_autofree char *why = project_standby_explain_split(a->store, a->now_ms, g);
+	sw_autofree char *move = NULL;
+	sw_autofree char *why = project_standby_explain_split(a->store, a->now_ms, g, &move);
 
 	if (why != NULL)
 		a->fn(a->arg, &(struct volume_alert){PROBLEM_STANDBY_NOT_ONE_INSTANT,
 						     {.project = g->policy->standby_project},
-						     .detail = why});
+						     .detail = why,
+						     .command = move});
 }
 
 static const char *find_member_without_backup(const Pb__VolumeGroup *g)

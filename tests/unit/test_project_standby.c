@@ -263,7 +263,8 @@ static void the_standbys_come_together_once_a_node_is_free(void **state)
 	deploy_on_two_nodes();
 	assert_int_equal(standby_of("shop_rows"), 2);
 	assert_int_equal(standby_of("shop_files"), 1);
-	assert_string_equal(alerts(), "shop has standbys that are not of one instant: \n");
+	assert_string_equal(alerts(), "shop has standbys that are not of one instant: swarmctl "
+				      "volume move shop_rows n2\n");
 	add_node(3);
 	assert_int_equal(standby_of("shop_rows"), 3);
 	assert_int_equal(standby_of("shop_files"), 3);

@@ -212,6 +212,10 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, bool
 		msg_free(&copy->base);
 		return err->code;
 	}
+	if (old == NULL && d->comes_with_data) {
+		ctl_revive_service(d->control, d->tx, copy, d->stack_id);
+		return 0;
+	}
 	ctl_put_service(d->control, d->tx, copy, d->stack_id, &put_result);
 	if (put_result == CTL_SERVICE_UPDATED)
 		deployment_edit_note(d, id)->is_updated = true;

@@ -35,6 +35,7 @@ check "also to an anonymous volume" ctl n1 exec shop_cache sh -c 'echo warm >/ca
 write_project renamed
 RELEASE=2 check "a release renames that service" laptop up -d --remove-orphans --yes
 check "it writes too" write bad
+check "and so does the new service" ctl n1 exec shop_renamed sh -c 'echo hot >/cache/entry'
 # As process 1, the shell ignores SIGTERM. So the undo waits for it until the file "end" is there.
 RELEASE=2 check "an import begins" laptop compose run -d import sh -c 'until [ -e /data/end ]; do sleep 0.2; done'
 [ $has_failed = 0 ] || finish_test
@@ -62,6 +63,8 @@ check "the undo waits for the import" within 60 output_matches "stopped for the 
 touch "/var/lib/swarm-lab/$LAB/n1/volumes/shop_rows/_data/end"
 check "the earlier release has the earlier data" within 90 output_is "1 good" state
 check "and the renamed service its anonymous volume" within 30 output_is warm ctl n1 exec shop_cache cat /cache/entry
+check "the undo is undone" laptop stack undo --yes shop d2
+check "which returns the other anonymous volume" within 30 output_is hot ctl n1 exec shop_renamed cat /cache/entry
 RELEASE=3 check "a deploy works again" laptop up -d --remove-orphans --yes
 cd /
 finish_test

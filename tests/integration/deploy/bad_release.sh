@@ -149,12 +149,12 @@ check "and the update completes" output_is completed ctl n1 service inspect -f '
 
 echo "== one service of two is deployed"
 mkdir two && cd two || exit
-echo 'services: {a: &a {image: busybox, init: true, command: sleep 1000, environment: [V]}, b: *a}' >compose.yml
+echo 'services: {a: &a {image: busybox, init: true, command: sleep 1000, environment: [V]}, b: {<<: *a, image: nginx}}' >compose.yml
 check "both are deployed" eval 'V=1 ctl n1 up -d'
 check "and then one" eval 'V=2 ctl n1 up -d a'
 check "the history names only that one" output_matches '^2 .* changed a \(env\) *$' ctl n1 stack history two
 echo 'services: {b: {command: "false"}}' >broken.yml
-V=3 check "one of the two fails its update" fails_with 6 ctl n1 up -d -f compose.yml -f broken.yml
+V=3 check "one of the two programs fails its update" fails_with 6 ctl n1 up -d -f compose.yml -f broken.yml
 last_said "up says that the other is new" "^two_a keeps the new version.* run: swarmctl stack rollback two$"
 check "the advice is followed" ctl n1 stack rollback two
 check "which takes it back" output_is 2 ctl n1 exec two_a sh -c "echo \$V"
@@ -180,7 +180,7 @@ check "the project is deployed" ctl n1 up -d
 check "content that the migration rejects is rolled back" fails_with 6 set_key wrong
 last_said "with the migration's output" "^    denied"
 check "its dependent never gets it" output_is "good 1" ctl n1 exec keyed_web cat /run/secrets/key
-check "a retry fails too" fails_with 1 set_key wrong
+check "so is a retry" fails_with 6 set_key wrong
 last_said "for the same reason" "^    denied"
 check "good content is taken" fails_with 0 set_key "good 2"
 last_said "after the migration" "^keyed_migrate .* completed"
