@@ -30,6 +30,8 @@
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/control/plan.h"
 #include "manager/control/route/route_warnings.h"
+#include "manager/data/copies.h"
+#include "manager/data/history.h"
 #include "manager/data/migrations.h"
 #include "manager/data/project_review.h"
 #include "manager/http/maintenance.h"
@@ -37,6 +39,7 @@
 #include "manager/volumes/joint_restore.h"
 #include "manager/volumes/one_change.h"
 #include "manager/volumes/reunion.h"
+#include "proto/data/volume_group.h"
 #include "proto/msg.h"
 
 /* The caller frees the result. */
@@ -257,6 +260,19 @@ static int take_awaited_release(struct deployment *d, struct sw_error *err)
 	return joint_restore_take_release(d->tx, d->spec->name, r->operation_id, err);
 }
 
+/* A project that was down has had no jobs at the switch of its restore, so its release's migrations are settled now. */
+static void follow_restored_data(const struct deployment *d)
+{
+	const Pb__DataChange *restore = history_find(d->store, d->spec->name, 0);
+	const Pb__VolumeGroup *g = restore != NULL && restore->n_pieces > 0
+					   ? copies_find_group(d->tx, restore->pieces[0]->name)
+					   : NULL;
+	const Pb__Stack *stack = store_tx_get(d->tx, PB__KIND__KIND_STACK, d->stack_id);
+
+	if (g != NULL && stack != NULL && group_operation(g)->id == restore->operation_id)
+		migrations_follow_data(d->tx, stack, g->operation->migrated);
+}
+
 enum source { FROM_FILES, FROM_GENERATION, FROM_UNDONE_ENTRY, FROM_KEPT_RELEASE };
 
 /* A dry run takes exactly the same steps, so its plan is that of the real deploy. */
@@ -275,6 +291,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackAp
 	if (take_awaited_release(&d, err) != 0 || reunite_services(&d, err) != 0)
 		return err->code;
 	complete_changes(&d);
+	if (d.is_release && d.old == NULL)
+		follow_restored_data(&d);
 	plan_describe(&d);
 	if (overtaking_check_deploy(&d, err) != 0)
 		return err->code;

@@ -14,7 +14,7 @@ static uint64_t hash_words(uint64_t hash, char *const *words, size_t n)
 }
 
 /* The names of the service and its image are left out, so that a renamed project has the same keys. */
-static uint64_t key_of(const struct store *s, const Pb__Service *job)
+static uint64_t key_of(const struct store_tx *tx, const Pb__Service *job)
 {
 	const Pb__ContainerSpec *c = job->spec->task->container;
 	uint64_t key = sw_hash_str(strchr(c->image, '@') ?: c->image);
@@ -27,8 +27,8 @@ static uint64_t key_of(const struct store *s, const Pb__Service *job)
 		if (c->mounts[i]->project != NULL && c->mounts[i]->read_only)
 			key += sw_hash_str(c->mounts[i]->project->tree);
 	for (size_t i = 0; i < c->n_configs; i++) {
-		const Pb__Config *config = (const Pb__Config *)store_get(s, PB__KIND__KIND_CONFIG,
-									 c->configs[i]->object_id);
+		const Pb__Config *config =
+			store_tx_get(tx, PB__KIND__KIND_CONFIG, c->configs[i]->object_id);
 
 		if (config != NULL)
 			key += sw_hash(config->spec->data.data, config->spec->data.len);
@@ -49,13 +49,15 @@ Pb__MigrationList *migrations_list(const struct store *s, const Pb__Stack *stack
 	Pb__MigrationList *list = stack->migrated != NULL
 					  ? msg_clone(&stack->migrated->base)
 					  : msg_new(&pb__migration_list__descriptor);
+	struct store_tx *view = store_tx_new(s, 0);
 	struct store_iter it = {0};
 
 	for (const Pb__Service *job; (job = store_next_stack_service(s, stack->id, &it)) != NULL;)
 		if (service_is_migration(job) &&
 		    service_last_run_has_state(job, PB__JOB_STATE__JOB_SUCCEEDED) &&
-		    !service_is_owed(job) && !has_key(list, key_of(s, job)))
-			migration_list_add(list, key_of(s, job));
+		    !service_is_owed(job) && !has_key(list, key_of(view, job)))
+			migration_list_add(list, key_of(view, job));
+	store_tx_free(view);
 	return list;
 }
 
@@ -95,27 +97,35 @@ static void pass_over(Pb__Service *s, int64_t now_ms)
 	s->dependencies_met = true;
 }
 
+static void follow_data(struct store_tx *tx, const Pb__Service *service,
+			const Pb__MigrationList *done)
+{
+	if (!service_is_migration(service) || service->removing)
+		return;
+	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, service->id);
+	bool was_cut_short = service_last_run_has_state(s, PB__JOB_STATE__JOB_ACTIVE);
+
+	if (is_about_to_run(s))
+		pass_over(s, store_tx_now(tx));
+	/* The next deploy runs one that has failed or was stopped in any case. */
+	if (service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED))
+		s->job->is_owed = done != NULL ? !has_key(done, key_of(tx, s))
+					       : s->job->is_owed || was_cut_short;
+}
+
 void migrations_follow_data(struct store_tx *tx, const Pb__Stack *stack,
 			    const Pb__MigrationList *done)
 {
 	const struct store *store = store_tx_get_store(tx);
-	struct store_iter it = {0};
+	struct store_iter stored = {0}, changes = {0};
 
-	for (const Pb__Service *stored;
-	     (stored = store_next_stack_service(store, stack->id, &it)) != NULL;) {
-		if (!service_is_migration(stored) || stored->removing)
-			continue;
-		Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, stored->id);
-		bool was_cut_short = service_last_run_has_state(s, PB__JOB_STATE__JOB_ACTIVE);
-
-		if (is_about_to_run(s))
-			pass_over(s, store_tx_now(tx));
-		/* The next deploy runs one that has failed or was stopped in any case. */
-		if (!service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED))
-			continue;
-		s->job->is_owed = done != NULL ? !has_key(done, key_of(store, s))
-					       : s->job->is_owed || was_cut_short;
-	}
+	for (const Pb__Service *s;
+	     (s = store_next_stack_service(store, stack->id, &stored)) != NULL;)
+		follow_data(tx, s, done);
+	for (struct store_change c; store_tx_next_change(tx, PB__KIND__KIND_SERVICE, &changes, &c);)
+		if (c.old == NULL && c.new != NULL &&
+		    ((const Pb__Service *)c.new)->stack_id == stack->id)
+			follow_data(tx, (const Pb__Service *)c.new, done);
 	if (done != NULL && (done->n_keys > 0 || stack->migrated != NULL)) {
 		Pb__Stack *edited = store_tx_edit(tx, PB__KIND__KIND_STACK, stack->id);
 

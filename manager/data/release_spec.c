@@ -1,5 +1,6 @@
 #include "manager/data/release_spec.h"
 
+#include "base/assert.h"
 #include "base/digest.h"
 #include "base/mem.h"
 #include "base/portable.h"
@@ -135,6 +136,7 @@ static void renew(const struct store_tx *tx, uint64_t stack_id, struct file_list
 
 static bool have_same_words(char *const *a, size_t n_a, char *const *b, size_t n_b)
 {
+	SW_ASSERT((a != NULL || n_a == 0) && (b != NULL || n_b == 0));
 	for (size_t i = 0; n_a == n_b && i < n_a; i++)
 		if (!sw_streq(a[i], b[i]))
 			return false;

@@ -87,13 +87,12 @@ void awaited_hand_over(struct store_tx *tx, uint64_t service_id)
 /* Returns where the service had this anonymous volume before it was removed, or NULL. */
 static const Pb__DataPlace *find_former_place(const Pb__VolumeCopy *c, const char *service)
 {
-	if (c->n_users > 0 || !volume_name_is_anonymous(c->name))
+	/* A place that is hidden has the name of the service's heir, so only the last task says whose it was. */
+	const char *slot = sw_skip_prefix(c->last_user, service);
+
+	if (slot == NULL || *slot != '.' || !volume_name_is_anonymous(c->name))
 		return NULL;
-	for (size_t i = 0; i < c->n_former_places; i++)
-		if (sw_streq(c->former_places[i]->service, service))
-			return c->former_places[i];
-	return c->hidden_from != NULL && sw_streq(c->hidden_from->service, service) ? c->hidden_from
-										    : NULL;
+	return c->hidden_from ?: c->n_former_places > 0 ? c->former_places[0] : NULL;
 }
 
 static uint64_t owner_of(const Pb__VolumeCopy *c)

@@ -1,5 +1,6 @@
 #include "manager/volumes/restore_plan.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
@@ -110,6 +111,7 @@ static int read_sources(const struct planner *p, struct sw_error *err)
 		if (check_snapshot_id(source->snapshot != NULL ? source->snapshot->id : "", err) !=
 		    0)
 			return err->code;
+		SW_ASSERT(source->snapshot != NULL);
 		for (size_t k = 0; k < source->n_members; k++)
 			if (add_piece(p->plan, source->snapshot, source->members[k], err) != 0)
 				return err->code;

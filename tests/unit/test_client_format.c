@@ -8,7 +8,7 @@
 #define SW_NEXT_RELEASE
 #include "base/fs.h"
 #include "cli/client/client.h"
-#include "proto/format_version.c"
+#include "proto/format_version.c" /* NOLINT(bugprone-suspicious-include): compiled anew */
 #include "tests/lib/fake_manager.h"
 #include "tests/lib/msg_text.h"
 

@@ -19,7 +19,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-enum { FIRST_STALL_MS = 15000, STALLS_MAX = 6 };
+enum { FIRST_STALL_MS = 15000, FIRST_HANG_MS = 30000, STALLS_MAX = 6 };
 _Static_assert(STALLS_MAX + 1 <= RUN_ATTEMPTS_MAX, "the instant may be repeated once");
 enum { GATHER_MAX_MS = 5 * 60 * 1000 }; /* a group may be busy with its standby, or a move */
 enum { UPDATING_MAX = 8 };              /* at once, if they are too many for one instant */
@@ -412,6 +412,9 @@ static int save_snapshot(struct leader *l, struct sw_error *err)
 	reader.n_bytes = &job->n_bytes;
 	if (reader.stall_ms == 0)
 		reader.meanwhile = NULL; /* the mirror must not change while restic reads it */
+	/* With a directory, it has no network to wait for. Version 0.14 can deadlock when that is full. */
+	if (reader.stall_ms == 0 && *reader.target->repository == '/')
+		reader.stall_ms = (uint64_t)FIRST_HANG_MS << l->n_stalls;
 	job->n_bytes = 0;
 	job->activity = PB__VOLUME_ACTIVITY__ACTIVITY_SAVING;
 	if ((rc = repository_run(&reader, args, WORK_TIMEOUT_MS, &output, err)) != 0)

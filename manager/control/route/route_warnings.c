@@ -36,7 +36,7 @@ static void review_on_lost_guard(void *arg, const struct lost_guard *lost)
 		risk.owned_text = sw_asprintf(
 			"a route of another project loses the guard that a middleware gave it%s",
 			outcome);
-	else if (lost->is_side_effect)
+	else if (lost->is_side_effect && lost->service != NULL)
 		risk.owned_text =
 			sw_asprintf("%s of service %s loses the %s that a middleware gave it%s",
 				    place, lost->service->spec->name, lost->guard, outcome);

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Test: functional, 150 s
+# Test: functional, 180 s
 # `stack backup` and `stack restore`, on a project with a past and beside a neighbor. project_instant.sh judges the instant,
 # and tests/sim/project_sim.c kills nodes at each step.
 # shellcheck disable=SC2016,SC2317
@@ -57,6 +57,7 @@ if [ "\$1 \$2" = "restore --quiet" ] && [ -e "$work_dir/hold" ]; then
 	for note in \$notes; do cat "\$note.whole" >"\$note" && rm "\$note.whole"; done
 	exit 0
 fi
+[ "\$1" != backup ] || ! rm "$work_dir/hang" 2>/dev/null || exec sleep 1d
 exec $(command -v restic) "\$@"
 SCRIPT
 chmod +x "$work_dir/bin/restic"
@@ -168,7 +169,9 @@ check "the backup fails" output_matches "no space left" not laptop stack backup
 check "the target can be pruned" output_matches "Removed [1-9][0-9]* backups" env KEEP=1 "$lab_script" laptop backup-target prune vault
 check "a backup by hand stays" output_matches "$first" laptop stack backups
 check "the data shrinks" laptop exec shop_db rm /data/big
-check "and is backed up again" laptop stack backup
+touch "$work_dir/hang"
+check "and is backed up again, although restic hangs at first" laptop stack backup
+check "as it has" test ! -e "$work_dir/hang"
 
 echo "== a project's key"
 check "the key is made" ctl n1 operator create ci --project shop -o "$work_dir/ci.ctx"

@@ -41,7 +41,7 @@ last_entry() { ctl n1 stack history --all --format '{{.Data}}' shop | grep -m 1 
 
 start_lab 1 1
 make_cheap_repository "$work_dir/vault" "$work_dir/password"
-check "there is a target" ctl n1 backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
+check "there is a target" ctl n1 backup-target create vault "$work_dir/vault" --password-file "$work_dir/password" --keep-cluster
 check "and a secret" eval 'echo good | ctl n1 secret create key -'
 check "the project is deployed" release m1
 [ $has_failed = 0 ] || finish_test
@@ -83,5 +83,10 @@ check "so the data is the same" output_is "$before" migrations
 check "the next deploy does" release m5
 check "once" output_is "$before m5" migrations
 check "and the one after does not" output_matches "No changes" release m5
+check "the project is backed up" laptop stack backup shop
+check "and goes down" laptop down
+check "it is restored with its release" laptop stack restore --yes --release shop
+check "whose web service starts" within 60 ctl n1 exec shop_web true
+check "without a second migration" output_is "$before m5" migrations
 cd /
 finish_test

@@ -2,6 +2,7 @@
 # Test: functional, 100 s
 # `up` and `down` tell the truth: a removal stops dependents first and leaves what other projects use, and a deploy
 # that takes a site with data down fails.
+# shellcheck disable=SC2016 # eval expands these
 set -uo pipefail
 LAB=${LAB:-removal}
 # shellcheck source=tests/integration/lib.sh

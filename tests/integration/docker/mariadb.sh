@@ -16,7 +16,7 @@ unpack_mariadb() (
 	touch "done"
 )
 copy_mariadb() { # ROOT: adds the server and the client, with their libraries
-	local root=$1 from=$mariadb_dir/root program lib libs
+	local root=$1 from=$mariadb_dir/root program libs
 	libs=$from/usr/lib/$(uname -m)-linux-gnu:$from/lib/$(uname -m)-linux-gnu
 	for program in /usr/sbin/mariadbd /usr/bin/mariadb; do
 		install -D -m 755 "$from$program" "$root$program"

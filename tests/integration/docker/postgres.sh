@@ -17,7 +17,7 @@ unpack_postgresql() (
 )
 # copy_pg_programs ROOT NAME...: copies these PostgreSQL programs and their libraries into the directory ROOT
 copy_pg_programs() {
-	local root=$1 name lib
+	local root=$1 name
 	shift
 	mkdir -p "$root$pg_dir/bin"
 	for name; do

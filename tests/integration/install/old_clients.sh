@@ -1,6 +1,7 @@
 #!/bin/bash
 # Test: functional, 40 s
 # Tests a swarmctl that is one release older than its cluster, and one that is two releases older, through a follower.
+# shellcheck disable=SC2016 # eval expands these
 set -uo pipefail
 LAB=${LAB:-oldcli}
 # shellcheck source=tests/integration/lib.sh

@@ -9,7 +9,7 @@
 #   date         when the archive was made, in seconds
 # The last five are in $archive. Old releases lack the vault and the backup.
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # set by ../../lib.sh
+# shellcheck disable=SC2034,SC2154 # shared with ../../lib.sh, and with the scripts that source this
 
 archives_dir=$repo_dir/tests/data/stored
 archive=$work_dir/archive
