@@ -134,8 +134,8 @@ static void deploy_services(const char *const *services)
 
 static int call(build_tx_fn method, const char *ref)
 {
-	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	int rc = handle_request(f.w, method, &(Pb__Ref){.ref = (char *)ref}, &reply);
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+	int rc = handle_request(f.w, method, &(Pb__Ref){.ref = (char *)ref}, reply);
 
 	settle();
 	return rc;

@@ -310,7 +310,7 @@ static void forgotten_data_stops_nothing_until_it_is_written_anew(void **state)
 static void the_last_copy_of_a_forgotten_volume_is_offered_unless_it_was_removed(void **state)
 {
 	struct world *w = *state;
-	Pb__IdReply reply = PB__ID_REPLY__INIT;
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
 	Pb__Ref remove = PB__REF__INIT;
 
 	report(w, 3, "db+ db.kept-1", 0, 0);
@@ -326,7 +326,7 @@ static void the_last_copy_of_a_forgotten_volume_is_offered_unless_it_was_removed
 	run_tasks(w);
 	report(w, 2, "logs+ logs.kept-1 other", 0, 0);
 	assert_int_equal(handle_request(w, ctl_tx_for_service_remove,
-					&(Pb__Ref){.base = remove.base, .ref = "app"}, &reply),
+					&(Pb__Ref){.base = remove.base, .ref = "app"}, reply),
 			 0);
 	run_tasks(w);
 	remove.ref = "logs";
