@@ -6,6 +6,7 @@
 #include "proto/container.h"
 #include "proto/data/anonymous_volumes.h"
 #include "proto/data/volume_group.h"
+#include "proto/image_name.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "proto/volume_name.h"
@@ -181,8 +182,10 @@ char *service_image_line(const Pb__ServiceSpec *spec)
 {
 	const char *written = msg_kv_get(spec->labels, spec->n_labels, IMAGE_LABEL);
 	const char *image = spec->task->container->image;
+	/* As in Docker, `service update --image` leaves the label as it is. */
+	bool is_current = written != NULL && image_equal_ignoring_digest(written, image);
 
-	return written != NULL ? sw_strdup(written) : sw_strndup(image, strcspn(image, "@"));
+	return is_current ? sw_strdup(written) : sw_strndup(image, strcspn(image, "@"));
 }
 
 uint32_t service_count_writers(const Pb__Service *service)

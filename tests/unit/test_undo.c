@@ -512,6 +512,20 @@ static void test_data_does_not_return_to_another_image(void **state)
 	expect_refusal(0, "the earlier shop_rows was written by db:1, which no longer runs");
 }
 
+static void test_nor_to_one_that_its_label_does_not_show(void **state)
+{
+	(void)state;
+	report_kept();
+	pretend_project_was_down();
+	deploy(SHOP("db:2"));
+	struct store_tx *tx = begin();
+	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, find_service(w, "shop_db")->id);
+
+	msg_kv_set(&s->spec->labels, &s->spec->n_labels, IMAGE_LABEL, "db:1");
+	finish(tx);
+	expect_refusal(0, "the earlier shop_rows was written by db:1, which no longer runs");
+}
+
 /* The backup has the volume that was mounted before `down`, at the place of the one that is now. */
 static void test_a_backup_does_not_return_to_its_successor(void **state)
 {
@@ -661,6 +675,7 @@ int main(void)
 		TEST(test_the_backup_returns_even_if_that_is_gone),
 		TEST(test_a_neighbor_of_the_backups_data_is_named),
 		TEST(test_data_does_not_return_to_another_image),
+		TEST(test_nor_to_one_that_its_label_does_not_show),
 		TEST(test_a_backup_does_not_return_to_its_successor),
 		TEST(test_data_of_a_removed_node_keeps_nothing_from_returning),
 		TEST(test_an_update_that_failed_on_the_replaced_data_goes_on),
