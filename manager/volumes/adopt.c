@@ -294,7 +294,8 @@ static void describe_name(const struct adoption *a, const char *name, struct sw_
 static void name_projects(const struct adoption *a, const char *name, struct sw_buf *b)
 {
 	const char *stack;
-	sw_automsg Pb__BackupItem *item = project_describe_data(a->tx, name, &stack);
+
+	msg_free(&project_describe_data(a->tx, name, &stack)->base);
 	sw_autofree char *others =
 		*stack != 0 ? restore_scope_name_others(a->tx, name, stack) : NULL;
 
