@@ -239,11 +239,13 @@ Pb__BackupItem *project_describe_data(const struct store_tx *tx, const char *nam
 	return item;
 }
 
-bool project_has_written(const char *project, const Pb__BackupItem *item)
+bool project_has_written(const struct store_tx *tx, const char *project, const Pb__BackupItem *item)
 {
-	const char *rest = sw_skip_prefix(item->service, project);
-	bool is_of_neighbor =
-		*project != 0 && *item->service != 0 && (rest == NULL || *rest != '_');
+	/* A service that is gone may have been the project's own, under an earlier name. */
+	const Pb__Service *s = store_tx_find_by_name(tx, PB__KIND__KIND_SERVICE, item->service);
+	const Pb__Stack *stack =
+		s != NULL ? store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id) : NULL;
+	bool is_of_neighbor = *project != 0 && stack != NULL && !sw_streq(stack->name, project);
 
 	return *item->image != 0 && !is_of_neighbor;
 }
@@ -255,7 +257,7 @@ static char *find_writers_image(const struct store_tx *tx, const struct history_
 	const Pb__StackGeneration *replaced = history_find_replaced_release(tx, change);
 
 	if (replaced == NULL)
-		return sw_strdup(project_has_written(change->project, item) ? item->image : "");
+		return sw_strdup(project_has_written(tx, change->project, item) ? item->image : "");
 	for (size_t i = 0; i < replaced->spec->n_services; i++)
 		if (sw_streq(replaced->spec->services[i]->name, item->service))
 			return service_image_line(replaced->spec->services[i]);

@@ -214,7 +214,7 @@ int undo_release_check_backup(const struct store_tx *tx, const Pb__DataChange *e
 			sw_autofree char *line =
 				project_find_image_for(tx, stack, item->name, item);
 
-			if (project_has_written(entry->project, item) && *line != 0 &&
+			if (project_has_written(tx, entry->project, item) && *line != 0 &&
 			    !sw_streq(line, item->image))
 				return fail_for_image(stack, item->name, item->image, err);
 		}

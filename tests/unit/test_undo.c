@@ -512,6 +512,24 @@ static void test_data_does_not_return_to_another_image(void **state)
 	expect_refusal(0, "the earlier shop_rows was written by db:1, which no longer runs");
 }
 
+static void test_only_a_neighbors_image_is_passed_over(void **state)
+{
+	Pb__BackupItem item = PB__BACKUP_ITEM__INIT;
+
+	(void)state;
+	deploy("name: \"shop_blog\" " SERVICE("shop_blog_look", ROWS, "db:1"));
+	struct store_tx *tx = begin();
+
+	item.image = "db:1";
+	item.service = "shop_blog_look";
+	assert_false(project_has_written(tx, "shop", &item));
+	item.service = "shop_db";
+	assert_true(project_has_written(tx, "shop", &item));
+	item.service = "former_db"; /* the project was renamed */
+	assert_true(project_has_written(tx, "shop", &item));
+	store_tx_free(tx);
+}
+
 static void test_nor_to_one_that_its_label_does_not_show(void **state)
 {
 	(void)state;
@@ -675,6 +693,7 @@ int main(void)
 		TEST(test_the_backup_returns_even_if_that_is_gone),
 		TEST(test_a_neighbor_of_the_backups_data_is_named),
 		TEST(test_data_does_not_return_to_another_image),
+		TEST(test_only_a_neighbors_image_is_passed_over),
 		TEST(test_nor_to_one_that_its_label_does_not_show),
 		TEST(test_a_backup_does_not_return_to_its_successor),
 		TEST(test_data_of_a_removed_node_keeps_nothing_from_returning),
