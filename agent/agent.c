@@ -960,6 +960,7 @@ static void create_server(struct agent *a)
 		.net = &a->net,
 		.state_dir = a->options.state_dir,
 		.hostname = a->hostname,
+		.interface_prefix = a->interface_prefix,
 		.node_id = &a->identity.node_id,
 		.address = &a->identity.address,
 		.local_address = &a->identity.local_address,

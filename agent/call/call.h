@@ -21,7 +21,7 @@ struct call_env {
 	struct vol_store *volumes;
 	struct img_store *images;
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
-	const char *state_dir, *hostname;
+	const char *state_dir, *hostname, *interface_prefix;
 	const uint64_t *node_id; /* *node_id is 0 while this node is not in a cluster */
 	char *const *address, *const *local_address; /* as in struct identity; both may be NULL */
 	/* agent/volume's part in the Volumes call (duties.h); all four may be NULL */

@@ -24,6 +24,7 @@ struct usage_call {
 	 * A directory on the disk to measure. It is NULL if the host is not to be measured.
 	 */
 	const char *state_dir;
+	const char *interface_prefix; /* set if the host's traffic is to be measured too */
 	Pb__NodeUsage *reply;
 	pid_t *pids; /* the pid of each task in reply->tasks */
 	size_t pids_capacity;
@@ -112,6 +113,8 @@ static void add_details(const char *id, pid_t pid, Pb__TaskUsage *t)
 	t->cpu_throttled_ns = details.cpu_throttled_ns;
 	t->bytes_read = details.read_bytes;
 	t->bytes_written = details.written_bytes;
+	t->reads = details.n_reads;
+	t->writes = details.n_writes;
 	t->memory_with_cache = details.memory_with_cache_bytes;
 	t->oom_kills = details.n_oom_kills;
 	t->memory_stat = details.memory_stat;
@@ -139,6 +142,9 @@ static void measure_in_thread(struct sw_job *job)
 		u->reply->memory = (uint64_t)si.totalram * si.mem_unit;
 	if (u->state_dir != NULL)
 		u->reply->host = read_host_usage(u->state_dir);
+	if (u->interface_prefix != NULL)
+		rt_read_host_traffic(u->interface_prefix, &u->reply->host->bytes_received,
+				     &u->reply->host->bytes_sent);
 	u->reply->time_ns = sw_mono_ms() * 1000000;
 	for (size_t i = 0; i < u->reply->n_tasks; i++) {
 		Pb__TaskUsage *t = u->reply->tasks[i];
@@ -215,7 +221,10 @@ void usage_measure_everything(const struct call_env *env,
 {
 	struct usage_call *u = sw_new(struct usage_call);
 
-	*u = (struct usage_call){.state_dir = env->state_dir, .cb = cb, .cb_arg = arg};
+	*u = (struct usage_call){.state_dir = env->state_dir,
+				 .interface_prefix = env->interface_prefix,
+				 .cb = cb,
+				 .cb_arg = arg};
 	u->reply = msg_new(&pb__node_usage__descriptor);
 	tasks_for_each_container(env->tasks, add_task_to_reply, u);
 	sw_job_start(&u->job, env->loop, NULL, measure_in_thread, usage_on_measured);

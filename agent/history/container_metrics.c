@@ -35,6 +35,13 @@ enum figure {
 	SENT,
 	READ,
 	WRITTEN,
+	READS,
+	WRITES,
+	LAYER,
+	RUNNING,
+	SLEEPING,
+	UNINTERRUPTIBLE,
+	STOPPED,
 	THREADS,
 	STARTED,
 	LAST_SEEN,
@@ -43,9 +50,12 @@ enum figure {
 };
 
 static const struct {
-	const char *name, *type, *help;
+	const char *name, *type,
+		*help; /* NULL if the figure is another sample of the metric before it */
+	const char *label;
 } metrics[N_FIGURES] = {
-	[CPU] = {"container_cpu_usage_seconds_total", "counter", "CPU time used, on all CPUs."},
+	[CPU] = {"container_cpu_usage_seconds_total", "counter", "CPU time used, on all CPUs.",
+		 ",cpu=\"total\""},
 	[CPU_USER] = {"container_cpu_user_seconds_total", "counter",
 		      "CPU time used outside the kernel."},
 	[CPU_SYSTEM] = {"container_cpu_system_seconds_total", "counter",
@@ -75,6 +85,15 @@ static const struct {
 		  "Bytes sent on all interfaces but loopback."},
 	[READ] = {"container_fs_reads_bytes_total", "counter", "Bytes read from all disks."},
 	[WRITTEN] = {"container_fs_writes_bytes_total", "counter", "Bytes written to all disks."},
+	[READS] = {"container_fs_reads_total", "counter", "Requests to read, to all disks."},
+	[WRITES] = {"container_fs_writes_total", "counter", "Requests to write, to all disks."},
+	[LAYER] = {"container_fs_usage_bytes", "gauge",
+		   "Disk space of the files that the container has written outside its mounts."},
+	[RUNNING] = {"container_tasks_state", "gauge", "Processes in each state.",
+		     ",state=\"running\""},
+	[SLEEPING] = {.label = ",state=\"sleeping\""},
+	[UNINTERRUPTIBLE] = {.label = ",state=\"uninterruptible\""},
+	[STOPPED] = {.label = ",state=\"stopped\""},
 	[THREADS] = {"container_threads", "gauge", "Threads in the container."},
 	[STARTED] = {"container_start_time_seconds", "gauge",
 		     "Time of the container's last start."},
@@ -121,6 +140,8 @@ static void set_usage(const Pb__TaskUsage *u, double *figures)
 	figures[MEMORY_LIMIT] = (double)u->memory_limit;
 	figures[READ] = (double)u->bytes_read;
 	figures[WRITTEN] = (double)u->bytes_written;
+	figures[READS] = (double)u->reads;
+	figures[WRITES] = (double)u->writes;
 	figures[THREADS] = u->processes;
 	if (!u->has_own_network)
 		return;
@@ -147,13 +168,43 @@ static const Pb__TaskUsage *find_usage(const Pb__NodeUsage *reading, uint64_t ta
 	return found != NULL && (*found)->cpu_ns > 0 ? *found : NULL;
 }
 
-static void set_figures(const Pb__Container *c, const Pb__NodeUsage *reading, int64_t now_ms,
-			double *figures)
+static int compare_id_with_surveyed(const void *id, const void *element)
+{
+	uint64_t a = *(const uint64_t *)id,
+		 b = ((const struct surveyed_container *)element)->task_id;
+
+	return (a > b) - (a < b);
+}
+
+static void set_surveyed(const struct survey_results *survey, uint64_t task_id, double *figures)
+{
+	if (survey->n == 0)
+		return;
+	const struct surveyed_container *c = bsearch(&task_id, survey->containers, survey->n,
+						     sizeof *c, compare_id_with_surveyed);
+
+	if (c == NULL)
+		return;
+	if (!c->layer.is_partial)
+		figures[LAYER] = (double)c->layer.n_bytes;
+	figures[RUNNING] = c->processes.n_running;
+	figures[SLEEPING] = c->processes.n_sleeping;
+	figures[UNINTERRUPTIBLE] = c->processes.n_uninterruptible;
+	figures[STOPPED] = c->processes.n_stopped;
+}
+
+static void clear_figures(double *figures)
+{
+	for (size_t i = 0; i < N_FIGURES; i++)
+		figures[i] = NAN;
+}
+
+static void set_figures(const Pb__Container *c, const Pb__NodeUsage *reading,
+			const struct survey_results *survey, int64_t now_ms, double *figures)
 {
 	const Pb__TaskUsage *usage = find_usage(reading, c->assignment->task->id);
 
-	for (size_t i = 0; i < N_FIGURES; i++)
-		figures[i] = NAN;
+	clear_figures(figures);
 	figures[RESTARTS] = c->status->restarts;
 	if (c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return;
@@ -163,6 +214,16 @@ static void set_figures(const Pb__Container *c, const Pb__NodeUsage *reading, in
 		return;
 	set_usage(usage, figures);
 	set_cpu_limit(c->revision->task->limits, usage, figures);
+	set_surveyed(survey, c->assignment->task->id, figures);
+}
+
+/* cAdvisor gives the host's traffic to the root cgroup. */
+static void describe_host(const Pb__HostUsage *host, struct row *ret)
+{
+	ret->labels = sw_strdup("id=\"/\"");
+	clear_figures(ret->figures);
+	ret->figures[RECEIVED] = (double)host->bytes_received;
+	ret->figures[SENT] = (double)host->bytes_sent;
 }
 
 /* ---- labels ---- */
@@ -210,15 +271,12 @@ static char *format_labels(const Pb__Container *c)
 
 /* ---- writing ---- */
 
-static void write_metric(enum figure figure, const struct row *rows, size_t n_rows,
-			 struct sw_buf *out)
+static void write_samples(struct sw_metric m, enum figure figure, const struct row *rows,
+			  size_t n_rows)
 {
-	struct sw_metric m = sw_metric_begin(out, metrics[figure].name, metrics[figure].type,
-					     metrics[figure].help);
-
 	for (size_t i = 0; i < n_rows; i++) {
 		sw_autofree char *labels =
-			sw_asprintf("%s%s", rows[i].labels, figure == CPU ? ",cpu=\"total\"" : "");
+			sw_asprintf("%s%s", rows[i].labels, metrics[figure].label ?: "");
 
 		if (!isnan(rows[i].figures[figure]))
 			sw_metric_add_labeled(m, rows[i].figures[figure], labels);
@@ -226,8 +284,8 @@ static void write_metric(enum figure figure, const struct row *rows, size_t n_ro
 }
 
 void container_metrics_write(const Pb__Container *containers, size_t n_containers,
-			     const Pb__NodeUsage *reading, const struct ledger *ledger,
-			     int64_t now_ms, struct sw_buf *out)
+			     const Pb__NodeUsage *reading, const struct survey_results *survey,
+			     const struct ledger *ledger, int64_t now_ms, struct sw_buf *out)
 {
 	sw_autofree struct row *rows = sw_new_n(struct row, n_containers + 1);
 	size_t n_rows = 0;
@@ -236,13 +294,21 @@ void container_metrics_write(const Pb__Container *containers, size_t n_container
 		if (!container_is_up(&containers[i]))
 			continue;
 		rows[n_rows].labels = format_labels(&containers[i]);
-		set_figures(&containers[i], reading, now_ms, rows[n_rows].figures);
+		set_figures(&containers[i], reading, survey, now_ms, rows[n_rows].figures);
 		rows[n_rows].figures[OOM_KILLS] =
 			(double)ledger_all_kills(ledger, containers[i].assignment->task->id);
 		n_rows++;
 	}
-	for (enum figure figure = 0; figure < N_FIGURES; figure++)
-		write_metric(figure, rows, n_rows, out);
+	if (reading->host != NULL)
+		describe_host(reading->host, &rows[n_rows++]);
+	struct sw_metric m = {0};
+
+	for (enum figure figure = 0; figure < N_FIGURES; figure++) {
+		if (metrics[figure].name != NULL)
+			m = sw_metric_begin(out, metrics[figure].name, metrics[figure].type,
+					    metrics[figure].help);
+		write_samples(m, figure, rows, n_rows);
+	}
 	for (size_t i = 0; i < n_rows; i++)
 		free(rows[i].labels);
 }

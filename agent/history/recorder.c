@@ -29,6 +29,7 @@ struct recorder {
 	struct keeper *keeper;
 	struct ledger ledger;
 	struct alarms alarms;
+	struct survey survey;
 	struct sw_timer timer;
 
 	Pb__NodeUsage *last_reading; /* NULL before the first */
@@ -327,7 +328,8 @@ static void write_container_metrics(const struct recorder *r, struct sw_buf *out
 		sw_grow(containers, capacity, n + 1);
 		containers[n++] = c;
 	}
-	container_metrics_write(containers, n, r->last_reading, &r->ledger, sw_wall_ms(), out);
+	container_metrics_write(containers, n, r->last_reading, &r->survey.results, &r->ledger,
+				sw_wall_ms(), out);
 	sw_metric_write_gauge(out, "machine_memory_bytes", "The host's memory.",
 			      (double)r->last_reading->memory);
 	sw_metric_write_gauge(out, "machine_cpu_cores", "The host's logical CPUs.",
@@ -337,8 +339,10 @@ static void write_container_metrics(const struct recorder *r, struct sw_buf *out
 void recorder_write_metrics(struct recorder *r, struct sw_buf *out)
 {
 	ledger_write_metrics(&r->ledger, out);
-	if (r->last_reading != NULL)
-		write_container_metrics(r, out);
+	if (r->last_reading == NULL)
+		return;
+	write_container_metrics(r, out);
+	survey_refresh(&r->survey, r->env.calls);
 }
 
 bool recorder_read_now(struct recorder *r, void (*on_read)(void *arg), void *arg)

@@ -184,44 +184,57 @@ char *rt_own_cgroup(const char *id, pid_t pid, const char *controller)
 	return take_ptr(&dir);
 }
 
-static bool kill_cgroup_procs(const char *cgroup_dir)
+static bool visit_cgroup_procs(const char *cgroup_dir, void (*visit)(pid_t, void *), void *arg)
 {
 	sw_autofree char *path = sw_asprintf("%s/cgroup.procs", cgroup_dir);
 	FILE *f = fopen(path, "re");
-	bool any_killed = false;
+	bool has_any = false;
 	int pid;
 
 	while (f != NULL && fscanf(f, "%d", &pid) == 1) {
 		/* A process in another PID namespace is listed with PID 0, so skip it. */
-		any_killed = any_killed || pid > 0;
+		has_any = has_any || pid > 0;
 		if (pid > 0)
-			(void)kill(pid, SIGKILL);
+			visit(pid, arg);
 	}
 	if (f != NULL)
 		fclose(f);
-	return any_killed;
+	return has_any;
 }
 
-/* Also kills the processes in nested cgroups, which a privileged container can create. */
-static bool kill_cgroup_tree(const char *cgroup_dir, int max_depth)
+/* Also visits the processes in nested cgroups, which a privileged container can create. */
+static bool visit_cgroup_tree(const char *cgroup_dir, int max_depth, void (*visit)(pid_t, void *),
+			      void *arg)
 {
 	DIR *d = max_depth > 0 ? opendir(cgroup_dir) : NULL;
-	bool any_killed = kill_cgroup_procs(cgroup_dir);
+	bool has_any = visit_cgroup_procs(cgroup_dir, visit, arg);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
 		sw_autofree char *path = sw_asprintf("%s/%s", cgroup_dir, e->d_name);
 
 		if (e->d_type == DT_DIR && *e->d_name != '.')
-			any_killed = kill_cgroup_tree(path, max_depth - 1) || any_killed;
+			has_any = visit_cgroup_tree(path, max_depth - 1, visit, arg) || has_any;
 	}
 	if (d != NULL)
 		closedir(d);
-	return any_killed;
+	return has_any;
+}
+
+bool rt_cgroup_for_each_process(const char *cgroup_dir, void (*visit)(pid_t pid, void *arg),
+				void *arg)
+{
+	return visit_cgroup_tree(cgroup_dir, CGROUP_DEPTH_MAX, visit, arg);
+}
+
+static void kill_process(pid_t pid, void *arg)
+{
+	(void)arg;
+	(void)kill(pid, SIGKILL);
 }
 
 bool rt_cgroup_kill(const char *cgroup_dir)
 {
-	return kill_cgroup_tree(cgroup_dir, CGROUP_DEPTH_MAX);
+	return rt_cgroup_for_each_process(cgroup_dir, kill_process, NULL);
 }
 
 uint64_t rt_cgroup_oom_kill_count(const char *cgroup_dir)

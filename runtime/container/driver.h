@@ -57,6 +57,9 @@ char *rt_cgroup_parse_path(char *text, bool is_v2, const char *controller);
  * were no processes.
  */
 bool rt_cgroup_kill(const char *cgroup_dir);
+/** Visits the same processes, and has the same result. */
+bool rt_cgroup_for_each_process(const char *cgroup_dir, void (*visit)(pid_t pid, void *arg),
+				void *arg);
 /**
  * The number of processes in the cgroup that the OOM killer has killed, or 0 if the number can't be
  * read.

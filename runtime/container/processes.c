@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "runtime/container/driver.h"
 
 #include <dirent.h>
 #include <stdio.h>
@@ -142,4 +143,26 @@ void rt_count_zombies(const pid_t *main_pids, Pb__TaskUsage *const *tasks, size_
 			tasks[i]->zombies += (uint64_t)main_pids[i] == parent_pid;
 	}
 	closedir(proc);
+}
+
+static void count_state(pid_t pid, void *arg)
+{
+	struct rt_process_states *counts = arg;
+	sw_autofree char *stat_line = read_proc_file((uint64_t)pid, "stat");
+	sw_autostrv char **fields = split_stat_line(stat_line);
+	const char *state = sw_strv_len(fields) > STAT_STATE ? fields[STAT_STATE] : "";
+
+	counts->n_running += sw_streq(state, "R");
+	counts->n_sleeping += sw_streq(state, "S");
+	counts->n_uninterruptible += sw_streq(state, "D");
+	counts->n_stopped += sw_streq(state, "T") || sw_streq(state, "t");
+}
+
+void rt_count_process_states(const char *id, pid_t pid, struct rt_process_states *ret)
+{
+	sw_autofree char *dir = rt_own_cgroup(id, pid, "memory");
+
+	*ret = (struct rt_process_states){0};
+	if (dir != NULL)
+		(void)rt_cgroup_for_each_process(dir, count_state, ret);
 }

@@ -16,3 +16,9 @@ void rt_list_processes(pid_t main_pid, Pb__TaskUsage *ret);
  * collected. Reads all of /proc, and blocks.
  */
 void rt_count_zombies(const pid_t *main_pids, Pb__TaskUsage *const *tasks, size_t n);
+
+struct rt_process_states {
+	uint32_t n_running, n_sleeping, n_uninterruptible, n_stopped;
+};
+/** Counts the processes in the cgroup of the container `id` and below it. `pid` is one of them. Blocks. */
+void rt_count_process_states(const char *id, pid_t pid, struct rt_process_states *ret);

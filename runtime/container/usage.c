@@ -52,12 +52,20 @@ uint64_t rt_usage_parse_field(const char *text, const char *key)
 	return 0;
 }
 
+static bool has_any_prefix(const char *text, const char *const *prefixes)
+{
+	for (; prefixes != NULL && *prefixes != NULL; prefixes++)
+		if (sw_skip_prefix(text, *prefixes) != NULL)
+			return true;
+	return false;
+}
+
 /*
  * /proc/net/dev has two header lines, then a line per interface: its name, eight receive counters
  * and eight transmit counters. In each group of eight, the first is the byte count.
  */
-void rt_usage_parse_net_dev(const char *text, uint64_t *ret_received_bytes,
-			    uint64_t *ret_sent_bytes)
+void rt_usage_parse_net_dev(const char *text, const char *const *skipped_prefixes,
+			    uint64_t *ret_received_bytes, uint64_t *ret_sent_bytes)
 {
 	*ret_received_bytes = *ret_sent_bytes = 0;
 	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
@@ -68,6 +76,7 @@ void rt_usage_parse_net_dev(const char *text, uint64_t *ret_received_bytes,
 		line += strspn(line, " ");
 		colon = line + strcspn(line, ":\n");
 		if (*colon != ':' || (colon - line == 2 && strncmp(line, "lo", 2) == 0) ||
+		    has_any_prefix(line, skipped_prefixes) ||
 		    sscanf(colon + 1, "%" SCNu64 " %*u %*u %*u %*u %*u %*u %*u %" SCNu64, &received,
 			   &sent) != 2)
 			continue;
@@ -135,7 +144,17 @@ static void read_network(pid_t pid, struct rt_usage *u)
 	if (!u->has_own_netns)
 		return;
 	text = read_text_or_empty(proc_dir, "net/dev");
-	rt_usage_parse_net_dev(text, &u->received_bytes, &u->sent_bytes);
+	rt_usage_parse_net_dev(text, NULL, &u->received_bytes, &u->sent_bytes);
+}
+
+void rt_read_host_traffic(const char *own_prefix, uint64_t *ret_received_bytes,
+			  uint64_t *ret_sent_bytes)
+{
+	/* What passes these interfaces either stays on the host, or passes another one too. */
+	const char *const inner_prefixes[] = {"veth", "docker", "br-", own_prefix, NULL};
+	sw_autofree char *text = read_text_or_empty("/proc/self", "net/dev");
+
+	rt_usage_parse_net_dev(text, inner_prefixes, ret_received_bytes, ret_sent_bytes);
 }
 
 void rt_read_usage(const char *id, pid_t pid, struct rt_usage *ret)
@@ -212,6 +231,20 @@ static uint64_t read_kernel_cache(const char *id, pid_t pid, bool is_v2, const c
 	return strtoull(text, NULL, 10);
 }
 
+static void count_requests(const char *id, pid_t pid, bool is_v2, const char *io_stat,
+			   struct rt_usage_details *ret)
+{
+	if (is_v2) {
+		ret->n_reads = sum_numbers_after(io_stat, " rios=");
+		ret->n_writes = sum_numbers_after(io_stat, " wios=");
+		return;
+	}
+	sw_autofree char *text =
+		read_cgroup_file(id, pid, "blkio", "blkio.throttle.io_serviced_recursive");
+
+	rt_usage_parse_io(text, &ret->n_reads, &ret->n_writes);
+}
+
 void rt_read_usage_details(const char *id, pid_t pid, struct rt_usage_details *ret)
 {
 	bool is_v2 = rt_has_cgroup_v2();
@@ -235,6 +268,7 @@ void rt_read_usage_details(const char *id, pid_t pid, struct rt_usage_details *r
 	ret->cpu_throttled_ns = is_v2 ? rt_usage_parse_field(cpu, "throttled_usec") * 1000
 				      : rt_usage_parse_field(cpu, "throttled_time");
 	rt_usage_parse_io(io, &ret->read_bytes, &ret->written_bytes);
+	count_requests(id, pid, is_v2, io, ret);
 	ret->memory_with_cache_bytes = strtoull(memory, NULL, 10);
 	ret->n_oom_kills = rt_usage_parse_field(events, "oom_kill");
 	ret->memory_stat = read_cgroup_file(id, pid, "memory", "memory.stat");

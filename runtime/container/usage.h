@@ -39,6 +39,7 @@ struct rt_usage_details {
 	uint64_t cpu_user_ns, cpu_system_ns;
 	uint64_t cpu_periods, cpu_throttled_periods, cpu_throttled_ns;
 	uint64_t read_bytes, written_bytes; /* on all block devices */
+	uint64_t n_reads, n_writes;
 	uint64_t memory_with_cache_bytes;
 	char *memory_stat; /* the text of that file; the caller frees it */
 	uint64_t n_oom_kills;
@@ -48,14 +49,19 @@ struct rt_usage_details {
 /** Like rt_read_usage. */
 void rt_read_usage_details(const char *id, pid_t pid, struct rt_usage_details *ret);
 
+/** The host's traffic, without the interfaces of Docker and those whose names begin with `own_prefix`. */
+void rt_read_host_traffic(const char *own_prefix, uint64_t *ret_received_bytes,
+			  uint64_t *ret_sent_bytes);
+
 /** Adds up the bytes in io.stat, or in its counterpart in cgroup v1. Does no I/O. */
 void rt_usage_parse_io(const char *text, uint64_t *ret_read_bytes, uint64_t *ret_written_bytes);
 /**
  * Parses `text`, the contents of /proc/net/dev, and adds up the traffic of all interfaces except
- * loopback. Does no I/O.
+ * loopback, and except those that begin with one of `skipped_prefixes`. That list ends with NULL,
+ * and may be NULL. Does no I/O.
  */
-void rt_usage_parse_net_dev(const char *text, uint64_t *ret_received_bytes,
-			    uint64_t *ret_sent_bytes);
+void rt_usage_parse_net_dev(const char *text, const char *const *skipped_prefixes,
+			    uint64_t *ret_received_bytes, uint64_t *ret_sent_bytes);
 /**
  * Searches `text` for a line of the form "KEY NUMBER" and returns the number. Returns 0 if no line
  * has the given key. Does no I/O.

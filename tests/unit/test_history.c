@@ -379,7 +379,8 @@ static const char *container_metrics(const char *state, const char *usage)
 	sw_automsg Pb__NodeUsage *reading = msg_text_read(&pb__node_usage__descriptor, usage);
 
 	sw_buf_reset(&text);
-	container_metrics_write(c, 1, reading, &(struct ledger){0}, T0, &text);
+	container_metrics_write(c, 1, reading, &(struct survey_results){0}, &(struct ledger){0}, T0,
+				&text);
 	return sw_buf_str(&text);
 }
 

@@ -41,10 +41,14 @@ static void traffic_is_summed_over_all_interfaces_except_loopback(void **state)
 	uint64_t received_bytes, sent_bytes;
 
 	(void)state;
-	rt_usage_parse_net_dev(text, &received_bytes, &sent_bytes);
+	rt_usage_parse_net_dev(text, NULL, &received_bytes, &sent_bytes);
 	assert_int_equal(received_bytes, 2105);
 	assert_int_equal(sent_bytes, 237);
-	rt_usage_parse_net_dev("", &received_bytes, &sent_bytes);
+	rt_usage_parse_net_dev(text, (const char *const[]){"lo1", "w", NULL}, &received_bytes,
+			       &sent_bytes);
+	assert_int_equal(received_bytes, 2000);
+	assert_int_equal(sent_bytes, 30);
+	rt_usage_parse_net_dev("", NULL, &received_bytes, &sent_bytes);
 	assert_int_equal(received_bytes + sent_bytes, 0);
 }
 

@@ -69,6 +69,10 @@ written() {
 	cgroup blkio blkio.throttle.io_service_bytes_recursive io.stat | grep -oP '( Write |wbytes=)\K\d+' |
 		awk '{ sum += $1 } END { print sum + 0 }'
 }
+writes() {
+	cgroup blkio blkio.throttle.io_serviced_recursive io.stat | grep -oP '( Write |wios=)\K\d+' |
+		awk '{ sum += $1 } END { print sum + 0 }'
+}
 traffic() { awk -v column="$1" 'NR > 2 && $1 != "lo:" { sum += $column } END { print sum }' "/proc/$pid/net/dev"; }
 agrees() { # QUERY COMMAND...: the command prints what the query gives, to within one
 	local expected found
@@ -87,11 +91,16 @@ check "anonymous memory" within 30 agrees "container_memory_rss$web" memory_stat
 check "the cache" within 30 agrees "container_memory_cache$web" memory_stat total_cache file
 check "the memory limit" agrees "container_spec_memory_limit_bytes$web" cgroup memory memory.limit_in_bytes memory.max
 check "bytes written" within 30 agrees "container_fs_writes_bytes_total$web" written
+check "requests to write" within 30 agrees "container_fs_writes_total$web" writes
+check "its own files have the 8 MiB that it wrote" within 60 output_is 8 value "floor(container_fs_usage_bytes$web / 2^20)"
+check "its one process sleeps" within 60 output_is "sleeping 1" results "container_tasks_state$web > 0" '.metric.state + " " + .value[1]'
 check "bytes received" within 30 agrees "container_network_receive_bytes_total$web" traffic 2
 check "bytes sent" within 30 agrees "container_network_transmit_bytes_total$web" traffic 10
 check "the work shows" output_is shop-web-1 names \
 	"container_memory_usage_bytes$web > 4e6 and container_network_transmit_bytes_total > 0"
 check "the host's traffic is no container's" output_is "" names 'container_network_receive_bytes_total{name="shop-host-1"}'
+host_traffic() { on_node n1 cat /proc/net/dev | awk '$1 == "eth0:" { print $2 }'; }
+check "but that of the root cgroup" within 30 agrees 'container_network_receive_bytes_total{id="/"}' host_traffic
 check "restarts are counted" within 60 output_is 2 value 'swarm_container_restarts_total{name="shop-flaky-1"}'
 
 scraped() { on_node n1 curl -sf -m 30 127.0.0.1:9323/metrics | awk -v name="$1{" 'index($0, name) == 1 && /name="'"$2"'"/ { print $NF }'; }
