@@ -1,11 +1,6 @@
-# Benchmarks print figures and assert nothing. tests/bench/run runs all of them except bench_net.
+# Benchmarks print figures and assert nothing. tests/bench/run runs them.
 add_executable(bench_leader bench_leader.c)
 target_link_libraries(bench_leader PRIVATE sw_flags sw_leader)
-add_executable(bench_writes bench_writes.c)
-target_link_libraries(bench_writes PRIVATE sw_flags sw_cli)
-
-add_executable(bench_net bench_net.c)
-target_link_libraries(bench_net PRIVATE sw_flags sw_overlay)
 add_executable(bench_fleet bench_fleet.c)
 target_link_libraries(bench_fleet PRIVATE sw_flags sw_agent_cluster)
 target_link_options(bench_fleet PRIVATE -Wl,--wrap=msg_unpack)

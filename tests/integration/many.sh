@@ -3,7 +3,7 @@
 # Test many_full: slow, 60 s: 250
 # Starts many replicas on one node. The agent must not crash, the first containers must be running before the last ones
 # are created, and the cost per container must stay constant.
-# Usage: many.sh [REPLICAS]. For timings, see tests/bench/thousand.sh.
+# Usage: many.sh [REPLICAS]. For timings, see tests/bench/scale.sh.
 set -uo pipefail
 LAB=${LAB:-many${1:-}}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
