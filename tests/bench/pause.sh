@@ -1,6 +1,6 @@
 #!/bin/bash
-# Measures how long a backup freezes a task that keeps writing to one file: on ext4 with GB (default 4) gigabytes, beside
-# the last release, and on xfs with 200 MB and with 5 GB. Each figure is the median of five backups.
+# Measures how long a backup freezes a task that keeps writing to one file: on ext4 with GB (default 4) gigabytes, and
+# on xfs with 200 MB and with 5 GB. Each figure is the median of five backups.
 # shellcheck disable=SC2016
 set -uo pipefail
 LAB=${LAB:-bpause}
@@ -8,11 +8,6 @@ LAB=${LAB:-bpause}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 gb=${GB:-4} n_runs=5
 state=/var/lib/swarm-lab/$LAB/n1
-# The release's usual build is not optimized, so the program that reads the file is replaced by one that is.
-released=$work_dir/released
-cp -r "$("$integration_dir/build-release" 57d63dca5)" "$released" || exit
-cp "$("$integration_dir/build-release" 57d63dca5 swarm-mirror)/swarm-mirror" "$released" || exit
-current=$(build_programs) || exit
 mkdir "$work_dir/big" && cd "$work_dir/big" || exit
 
 # Ten times a second, the task changes a block somewhere in the file.
@@ -39,13 +34,13 @@ pause_of_one_backup() { # prints milliseconds
 	sed -n 's/.*longest pause of a task was \(.*\) s\./\1/p' "$work_dir/out" | awk '{ printf "%.0f\n", $1 * 1000 }'
 }
 # The file repeats one chunk, which spares restic and the disk. A scan reads it all the same.
-measure() { # PROGRAMS MEGABYTES
+measure() { # MEGABYTES
 	rm -rf "$work_dir/vault"
-	SWARM_BIN=$1 start_lab 1 1 >&2
+	start_lab 1 1 >&2
 	make_cheap_repository "$work_dir/vault" "$work_dir/password"
 	slowly backup-target create vault "$work_dir/vault" --password-file "$work_dir/password"
 	slowly up -d
-	for ((i = 0; i < $2 / 50; i++)); do cat "$work_dir/chunk"; done | head -c "${2}MB" |
+	for ((i = 0; i < $1 / 50; i++)); do cat "$work_dir/chunk"; done | head -c "${1}MB" |
 		dd of="$state/volumes/big_data/_data/file" bs=1M conv=notrunc status=none
 	sync
 	slowly stack backup
@@ -56,12 +51,11 @@ measure() { # PROGRAMS MEGABYTES
 on_xfs() { # MEGABYTES
 	truncate -s 16G "$work_dir/disk" && mkfs.xfs -qf "$work_dir/disk" && mkdir -p "$state" &&
 		mount -o loop "$work_dir/disk" "$state" || exit
-	measure "$current" "$1"
+	measure "$1"
 	rm "$work_dir/disk"
 }
 
-old_ms=$(measure "$released" $((gb * 1000))) && new_ms=$(measure "$current" $((gb * 1000))) || exit
-awk "BEGIN { printf \"ext4, $gb GB: $new_ms ms, which is %.2f of release 0.5's $old_ms ms; 5 s allow %.0f GB\\n\", \\
-	$new_ms / $old_ms, 5000 * $gb / $new_ms }"
+pause_ms=$(measure $((gb * 1000))) || exit
+echo "ext4, $gb GB: $pause_ms ms; 5 s allow $((5000 * gb / pause_ms)) GB"
 small_ms=$(on_xfs 200) && large_ms=$(on_xfs 5000) || exit
 awk "BEGIN { printf \"xfs, 5 GB: $large_ms ms, which is %.2f times the $small_ms ms of 200 MB\\n\", $large_ms / $small_ms }"
