@@ -6,7 +6,7 @@
 
 #include "agent/call/call.h"
 #include "base/fs.h"
-#include "base/job.h"
+#include "base/loop.h"
 #include "runtime/container/processes.h"
 
 struct surveyed_container {

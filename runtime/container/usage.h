@@ -39,12 +39,12 @@ struct rt_usage_details {
 	uint64_t cpu_user_ns, cpu_system_ns;
 	uint64_t cpu_periods, cpu_throttled_periods, cpu_throttled_ns;
 	uint64_t read_bytes, written_bytes; /* on all block devices */
-	uint64_t n_reads, n_writes;
 	uint64_t memory_with_cache_bytes;
 	char *memory_stat; /* the text of that file; the caller frees it */
 	uint64_t n_oom_kills;
 	uint64_t
 		kernel_cache_bytes; /* file names and inodes, which the kernel drops when it must */
+	uint64_t n_reads, n_writes; /* requests to block devices */
 };
 /** Like rt_read_usage. */
 void rt_read_usage_details(const char *id, pid_t pid, struct rt_usage_details *ret);

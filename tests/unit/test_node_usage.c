@@ -178,6 +178,13 @@ void rt_read_usage_details(const char *id, pid_t pid, struct rt_usage_details *r
 	*ret = (struct rt_usage_details){0, 0, 1, 2, 3, 4, 5, 6, sw_strdup("anon 7")};
 }
 
+void rt_read_host_traffic(const char *own_prefix, uint64_t *ret_received_bytes,
+			  uint64_t *ret_sent_bytes)
+{
+	(void)own_prefix;
+	*ret_received_bytes = *ret_sent_bytes = 0;
+}
+
 /*
  * The fake volume store lists one volume, "data", which is used by the first container and by a
  * container that belongs to no task. An unused volume, "old", is not listed but can be removed.
