@@ -59,6 +59,7 @@ void interpolate_uses_fini(struct interpolate_uses *uses)
 {
 	sw_strv_free(uses->filled);
 	sw_strv_free(uses->empty);
+	sw_strv_free(uses->defaulted);
 }
 
 static void record_outcome(struct interpolation *state, const char *name, bool gave_text)
@@ -73,6 +74,11 @@ static void record_outcome(struct interpolation *state, const char *name, bool g
 
 	if ((has_value || !gave_text) && !sw_strv_has(*list, name_copy))
 		*list = sw_strv_add(*list, name_copy);
+	const char *op = name + name_length(name);
+	bool has_default = op[*op == ':'] == '-' && name[-1] == '{';
+
+	if (has_default && gave_text && !sw_strv_has(uses->defaulted, name_copy))
+		uses->defaulted = sw_strv_add(uses->defaulted, name_copy);
 }
 
 /* The variable's name is followed by its operator and word, if any, which reach up to `end`. */

@@ -13,8 +13,9 @@
 
 /** The variables on which a result depends. Each list has a name only once. */
 struct interpolate_uses {
-	char **filled; /* these have a value */
-	char **empty;  /* these have none, and no default has taken their place */
+	char **filled;    /* these have a value */
+	char **empty;     /* these have none, and no default has taken their place */
+	char **defaulted; /* these have a default, whether or not it was needed */
 };
 void interpolate_uses_fini(struct interpolate_uses *uses);
 

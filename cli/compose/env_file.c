@@ -147,7 +147,7 @@ static struct yaml_node *new_value(struct yaml_pool *pool, const char *name, con
 {
 	struct yaml_node *n = yaml_new_string(pool, value, origin);
 
-	n->variables = NULL; /* the value takes the place of whatever those gave */
+	n->variables = n->defaulted = NULL; /* the value takes the place of whatever those gave */
 	yaml_add_variable(pool, n, name, /* is_filled */ *value != 0);
 	return n;
 }

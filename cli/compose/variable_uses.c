@@ -5,12 +5,14 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/load.h"
+#include "proto/condition/spec_diagnoses.h"
 #include "proto/container/variable_use.h"
 #include "proto/msg.h"
 
 enum { USES_MAX_BYTES = 256 * 1024 }; /* further uses go unguarded, since terms have a limit */
 
 struct collector {
+	const struct compose_loader *loader;
 	Pb__VariableUse *uses;
 	size_t n_bytes;
 	const char *service;
@@ -31,6 +33,25 @@ static void add_use(struct collector *c, const char *name, bool is_filled, const
 		msg_add_str(&c->uses->empty, &c->uses->n_empty, entry);
 }
 
+static bool is_in_env_file(const struct scope *s, const char *name)
+{
+	return s != NULL &&
+	       (!sw_is_empty(sw_strmap_get(&s->vars, name)) || is_in_env_file(s->outer, name));
+}
+
+/* A value in the shell is often meant for one deploy, as in "DEBUG=1 swarmctl up", but a password never is. */
+static void add_defaulted_use(struct collector *c, const struct scope *scope, const char *name,
+			      const char *setting)
+{
+	sw_autofree char *prefixed = sw_asprintf(DEFAULTED_PREFIX "%s", name);
+	bool is_filled = !sw_is_empty(scope_get_var(scope, name));
+	bool is_lasting = is_in_env_file(scope, name) ||
+			  name_has_word(name, "password passwd pass pw secret token key");
+
+	if (!is_filled || is_lasting)
+		add_use(c, prefixed, is_filled, setting);
+}
+
 /* `n` may be NULL. The depth is bounded by YAML_DEPTH_MAX. */
 static void collect_node(struct collector *c, const struct yaml_node *n, const char *setting)
 {
@@ -38,6 +59,8 @@ static void collect_node(struct collector *c, const struct yaml_node *n, const c
 		return;
 	for (const struct yaml_variable *v = n->variables; v != NULL; v = v->next)
 		add_use(c, v->name, v->is_filled, setting);
+	for (const struct yaml_variable *v = n->defaulted; v != NULL; v = v->next)
+		add_defaulted_use(c, scope_of_yaml_node(c->loader, n), v->name, setting);
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
 		collect_node(c, n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value, setting);
 }
@@ -109,7 +132,7 @@ Pb__VariableUse *loader_list_variable_uses(const struct compose_loader *l,
 {
 	const struct yaml_node *services = yaml_get(root, "services");
 	sw_automsg Pb__VariableUse *uses = msg_new(&pb__variable_use__descriptor);
-	struct collector c = {.uses = uses};
+	struct collector c = {.loader = l, .uses = uses};
 
 	for (size_t i = 0; services != NULL && i < services->n_children; i++) {
 		const struct yaml_pair *service = &services->pairs[i];

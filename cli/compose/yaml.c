@@ -76,6 +76,7 @@ struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind, const struc
 		n->end_col = origin->end_col;
 		n->source_index = origin->source_index;
 		n->variables = origin->variables;
+		n->defaulted = origin->defaulted;
 	}
 	return n;
 }
@@ -96,6 +97,13 @@ void yaml_add_variables(struct yaml_pool *p, struct yaml_node *n,
 		yaml_add_variable(p, n, *name, /* is_filled */ true);
 	for (char **name = uses->empty; name != NULL && *name != NULL; name++)
 		yaml_add_variable(p, n, *name, /* is_filled */ false);
+	for (char **name = uses->defaulted; name != NULL && *name != NULL; name++) {
+		struct yaml_variable *v = yaml_pool_alloc(p, sizeof *v);
+
+		*v = (struct yaml_variable){n->defaulted,
+					    yaml_pool_strndup(p, *name, strlen(*name))};
+		n->defaulted = v;
+	}
 }
 
 struct yaml_node *yaml_new_string(struct yaml_pool *p, const char *text,

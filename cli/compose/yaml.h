@@ -71,6 +71,8 @@ struct yaml_node {
 	size_t n_children;          /* length of `items` or `pairs` */
 	size_t cap;                 /* capacity of `items` or `pairs` */
 	const struct yaml_variable *variables; /* a node that is made from this one has them too */
+	const struct yaml_variable
+		*defaulted; /* those that have a default; only their names are set */
 };
 
 /** Reads the documents of a YAML stream one by one. */

@@ -1,5 +1,5 @@
 /*
- * A forgotten .env turns passwords into empty strings. A spec has only what the variables gave, so
+ * A forgotten .env turns passwords into empty strings, or into their defaults. A spec has only what the variables gave, so
  * the stack records which of them had a value, for each service (proto/container/variable_use.h).
  */
 #include "manager/data/internal.h"
@@ -54,6 +54,17 @@ static bool only_shrinks(const struct service_change *c, const char *setting)
 	return *rest == 0 && strlen(new) < strlen(old);
 }
 
+/* The value may have been the same as the default. Of other settings, that can't be told. */
+static bool is_known_to_stay(const struct service_change *c, const char *setting)
+{
+	if (c->old == NULL)
+		return false;
+	sw_autofree char *old = read_setting(c->old->spec->task->container, setting);
+	sw_autofree char *new = read_setting(c->new->spec->task->container, setting);
+
+	return *old != 0 && sw_streq(old, new);
+}
+
 /* ---- the comparison ---- */
 
 /** A VariableUse, for lookups. */
@@ -73,6 +84,9 @@ static struct record record_make(const Pb__VariableUse *uses)
 			is_filled ? uses->filled[i] : uses->empty[i - uses->n_filled]);
 		sw_autofree char *key = variable_use_format(use.service, use.name, NULL);
 
+		/* That a default was taken matters only to the deploy at hand, and is not stored. */
+		if (!is_filled && sw_skip_prefix(use.name, DEFAULTED_PREFIX) != NULL)
+			continue;
 		sw_strmap_set(is_filled ? &record.filled : &record.empty, key, NULL);
 		sw_strmap_set(&record.services, use.service, NULL);
 		if (is_filled)
@@ -115,7 +129,8 @@ static bool gets_new_spec(const struct service_change *c)
 
 struct comparison {
 	struct record before, now;
-	struct sw_strmap lost; /* a service's name -> a vector of variables' names; owned */
+	struct sw_strmap lost;      /* a service's name -> a vector of variables' names; owned */
+	struct sw_strmap defaulted; /* likewise, for those that their defaults replace */
 };
 
 static void free_names(void *names)
@@ -128,14 +143,15 @@ static void comparison_fini(struct comparison *c)
 	record_fini(&c->before);
 	record_fini(&c->now);
 	sw_strmap_fini(&c->lost, free_names);
+	sw_strmap_fini(&c->defaulted, free_names);
 }
 
-static void note_loss(struct comparison *c, const char *service, const char *name)
+static void note_loss(struct sw_strmap *losses, const char *service, const char *name)
 {
-	char **names = sw_strmap_get(&c->lost, service);
+	char **names = sw_strmap_get(losses, service);
 
 	if (!sw_strv_has(names, name))
-		sw_strmap_set(&c->lost, service, sw_strv_add(names, name));
+		sw_strmap_set(losses, service, sw_strv_add(names, name));
 }
 
 /* A file may only have overridden values, and then nothing is emptied without it. */
@@ -148,7 +164,7 @@ static void note_values_of_file(struct comparison *c, const struct service_chang
 
 		if (*find_value(old, name) != 0 &&
 		    *find_value(change->new->spec->task->container, name) == 0)
-			note_loss(c, change->new->spec->name, name);
+			note_loss(&c->lost, change->new->spec->name, name);
 	}
 }
 
@@ -162,6 +178,7 @@ static void judge_empty_use(const struct data_review *r, struct comparison *c, c
 		return;
 	bool had_value = sw_strmap_has(&c->before.filled, key);
 	bool has_record = sw_strmap_has(&c->before.services, use.service);
+	const char *defaulted = sw_skip_prefix(use.name, DEFAULTED_PREFIX);
 
 	if (sw_skip_prefix(use.name, ENV_FILE_PREFIX) != NULL) {
 		if (change.old != NULL && (had_value || !has_record))
@@ -173,20 +190,26 @@ static void judge_empty_use(const struct data_review *r, struct comparison *c, c
 		had_value |= sw_strmap_has(&c->before.filled_names, use.name) &&
 			     !sw_strmap_has(&c->now.filled_names, use.name);
 	else if (!has_record)
-		had_value = only_shrinks(&change, use.setting);
+		had_value = defaulted == NULL && only_shrinks(&change, use.setting);
+	else if (defaulted != NULL)
+		had_value &= !is_known_to_stay(&change, use.setting);
 	if (had_value)
-		note_loss(c, use.service, use.name);
+		note_loss(defaulted != NULL ? &c->defaulted : &c->lost, use.service,
+			  defaulted ?: use.name);
 }
 
-static void add_risk(struct data_review *r, const char *service, char *const *names)
+static void add_risk(struct data_review *r, const char *service, char *const *names,
+		     bool has_default)
 {
 	sw_autofree char *list = review_join_names(names);
 	bool is_one = names[1] == NULL;
 	struct risk risk = {PB__RISK_KIND__RISK_LOST_VARIABLE, service, "",
 			    review_hash_names(names)};
+	const char *fallback = is_one ? "have its default" : "have their defaults";
 
-	risk.owned_text = sw_asprintf("%s had %s in service %s, and would now be empty", list,
-				      is_one ? "a value" : "values", service);
+	risk.owned_text = sw_asprintf("%s had %s in service %s, and would now %s", list,
+				      is_one ? "a value" : "values", service,
+				      has_default ? fallback : "be empty");
 	risk.owned_advice = sw_asprintf(
 		"to keep %s, set %s in the shell, or bring back the env file "
 		"that has %s, such as .env",
@@ -205,7 +228,11 @@ void lost_variables_find(struct data_review *r, const Pb__Stack *old)
 	for (size_t i = 0; i < uses->n_empty; i++)
 		judge_empty_use(r, &c, uses->empty[i]);
 	for (size_t i = 0; i < c.lost.n_entries; i++)
-		add_risk(r, c.lost.entries[i].key, c.lost.entries[i].value);
+		add_risk(r, c.lost.entries[i].key, c.lost.entries[i].value,
+			 /* has_default */ false);
+	for (size_t i = 0; i < c.defaulted.n_entries; i++)
+		add_risk(r, c.defaulted.entries[i].key, c.defaulted.entries[i].value,
+			 /* has_default */ true);
 }
 
 /* ---- the record ---- */

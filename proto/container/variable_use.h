@@ -11,6 +11,11 @@
 #define SETTING_IMAGE       "image"
 /** An env file counts as a variable with this prefix, which is filled unless the file is missing or blank. */
 #define ENV_FILE_PREFIX "env_file:"
+/**
+ * A variable with a default also counts under this prefix. It is empty if the default was taken, and filled if its value
+ * is one that the default must not replace unasked.
+ */
+#define DEFAULTED_PREFIX "default:"
 
 struct variable_use {
 	char *service; /* its full name */

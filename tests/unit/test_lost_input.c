@@ -145,7 +145,7 @@ static void each_way_to_use_a_variable_counts(void **state)
 static void a_variable_that_empties_nothing_is_no_risk(void **state)
 {
 	static const char *const files[] = {
-		DB_WITH("environment: {A: '${PW:-y}'}"),
+		DB_WITH("environment: {A: '${N:-y}'}"),
 		DB_WITH("environment: {A: '${SET:-$PW}', B: '${N:-1}'}"),
 		DB_WITH("environment: {A: '${NEVER}', B: '${N:-1}'}"),
 		DB_WITH("environment: {B: '${N:-1}'}") "\nx-unused: '${PW}'",
@@ -162,6 +162,28 @@ static void a_variable_that_empties_nothing_is_no_risk(void **state)
 		assert_passes(DEPLOY(files[i], "SET=1"));
 		assert_passes(DEPLOY(files[i], "PW=x SET=1 N=2"));
 	}
+}
+
+static void a_default_replaces_no_lasting_value_unasked(void **state)
+{
+	const char *debug = DB_WITH("environment: {A: '${DEBUG:-true}'}");
+	const char *edited = DB_WITH("environment: {A: '${DEBUG:-true}', B: 1}");
+	const char *password = DB_WITH("command: 'db ${DB_PASSWORD-dev}'");
+
+	(void)state;
+	DEPLOY(debug, .dotenv = "DEBUG=false");
+	assert_passes(PLAN(debug, "DEBUG=1"));
+	assert_string_equal(DEPLOY(debug), "lost-variable: DEBUG had a value in service shop_db, "
+					   "and would now have its default\n");
+	assert_passes(PLAN(edited));
+	DEPLOY(edited, .dotenv = "DEBUG=true");
+	assert_passes(PLAN(debug));
+	DEPLOY(password, "DB_PASSWORD=x");
+	assert_has(PLAN(password), "lost-variable: DB_PASSWORD had a value");
+	DEPLOY(debug, .dotenv = "DEBUG=false");
+	DEPLOY(edited, .dotenv = "DEBUG=false");
+	assert_int_equal(try_roll_back(), 0);
+	assert_has(PLAN(debug), "lost-variable: DEBUG");
 }
 
 static void an_env_file_may_empty_a_value_too(void **state)
@@ -412,6 +434,7 @@ int main(void)
 		CASE(a_variable_that_loses_its_value_is_a_risk_once),
 		CASE(each_way_to_use_a_variable_counts),
 		CASE(a_variable_that_empties_nothing_is_no_risk),
+		CASE(a_default_replaces_no_lasting_value_unasked),
 		CASE(an_env_file_may_empty_a_value_too),
 		CASE(a_partial_deploy_speaks_only_for_its_services),
 		CASE(a_rollback_returns_to_the_variables_of_its_target),
