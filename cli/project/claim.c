@@ -2,6 +2,7 @@
 #include "cli/project/internal.h"
 
 #include "base/assert.h"
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
@@ -9,6 +10,8 @@
 #include "proto/msg.h"
 
 #include <sys/stat.h>
+
+enum { SETTINGS_MAX_BYTES = 1 << 20 };
 
 static Pb__ProjectIdentity *describe_here(const struct compose_result *stack)
 {
@@ -21,6 +24,40 @@ static Pb__ProjectIdentity *describe_here(const struct compose_result *stack)
 	msg_add(&here->checkouts, &here->n_checkouts,
 		identity_describe_checkout(stack->project_dir));
 	return here;
+}
+
+/* Whether both directories have the file, each with its own content. */
+static bool file_differs(const char *dir_a, const char *dir_b, const char *name)
+{
+	sw_autofree char *path_a = sw_path_resolve(dir_a, name), *a = NULL;
+	sw_autofree char *path_b = sw_path_resolve(dir_b, name), *b = NULL;
+
+	return sw_read_file(path_a, SETTINGS_MAX_BYTES, &a, NULL, NULL) == 0 &&
+	       sw_read_file(path_b, SETTINGS_MAX_BYTES, &b, NULL, NULL) == 0 && !sw_streq(a, b);
+}
+
+/*
+ * Two sites that were made from one template have the same services, and perhaps the same origin. What
+ * tells them apart is that their directories exist side by side, with different settings. Two checkouts
+ * of one repository may be at different commits, so only their .env counts.
+ */
+static enum identity_verdict compare_with_neighbors(const Pb__ProjectIdentity *known,
+						    const Pb__ProjectIdentity *here)
+{
+	static const char *const files[] = {".env", "compose.yaml", "compose.yml",
+					    "docker-compose.yaml", "docker-compose.yml"};
+	enum identity_verdict verdict = identity_compare(known, here);
+	size_t n_files = verdict == IDENTITY_SIMILAR ? SW_COUNT(files) : 1;
+	const Pb__ProjectCheckout *own = here->checkouts[0];
+
+	if (identity_has_directory_of(known, here))
+		return verdict;
+	for (size_t i = 0; i < known->n_checkouts; i++)
+		for (size_t k = 0; k < n_files && sw_streq(known->checkouts[i]->host, own->host);
+		     k++)
+			if (file_differs(known->checkouts[i]->directory, own->directory, files[k]))
+				return IDENTITY_OTHER;
+	return verdict;
 }
 
 /*
@@ -115,7 +152,7 @@ static bool may_be_another(const struct compose_result *stack, const Pb__Project
 		return project->n_sources > 0;
 	sw_automsg Pb__ProjectIdentity *here = describe_here(stack);
 
-	return identity_compare(project->identity, here) == IDENTITY_OTHER;
+	return compare_with_neighbors(project->identity, here) == IDENTITY_OTHER;
 }
 
 unsigned claim_needs(const struct compose_result *stack, const struct facts *facts)
@@ -152,7 +189,7 @@ int claim_stack(struct sending *s, struct sw_error *err)
 		infer_identity(s, &inferred);
 	known = project->identity ?: inferred;
 	if (is_guess && known != NULL)
-		verdict = identity_compare(known, s->here);
+		verdict = compare_with_neighbors(known, s->here);
 	if (verdict == IDENTITY_OTHER)
 		rc = refuse_other_project(s, known, &is_free, err);
 	if (verdict == IDENTITY_SIMILAR) {

@@ -52,6 +52,11 @@ echo "== another project with the same name"
 refusal='belongs to another project, deployed from .*ann/shop. Give this one its own name, with "name:"'
 check "up is refused" output_matches "$refusal" from blog/shop not up
 check "down is refused" output_matches "$refusal" from blog/shop not laptop down
+mkdir -p ../../twin/shop && sed 's/sleep 1000/sleep 2000/' compose.yaml >../../twin/shop/compose.yaml
+check "so is a neighbor that was made from the same file" output_matches "$refusal" from twin/shop not up
+cp compose.yaml ../../twin/shop && echo SITE=a >.env && echo SITE=b >../../twin/shop/.env
+check "or that has only its own .env" output_matches "$refusal" from twin/shop not laptop down -v
+rm .env
 
 echo "== moves and restores"
 home=$(nodes_of_service shop_app)
