@@ -27,7 +27,7 @@
 #include "manager/leader/upgrade.h"
 #include "manager/store/events.h"
 #include "manager/store/reasons.h"
-#include "manager/volumes/origin.h"
+#include "manager/volumes/backup/origin.h"
 #include "manager/volumes/requests.h"
 #include "proto/backup/backup_rules.h"
 #include "proto/cluster.h"

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/str.h"
 #include "manager/data/newer_backups.h"
-#include "manager/volumes/origin.h"
+#include "manager/volumes/backup/origin.h"
 #include "manager/volumes/requests.h"
 #include "proto/methods.h"
 #include "proto/msg.h"

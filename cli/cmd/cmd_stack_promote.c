@@ -1,4 +1,4 @@
-/* `stack promote`. The leader makes the plan, and words it (manager/volumes/project_promotion.c). */
+/* `stack promote`. The leader makes the plan, and words it (manager/volumes/standby/project_promotion.c). */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/cmd/volume_data.h"

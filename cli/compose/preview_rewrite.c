@@ -55,7 +55,7 @@ static char *read_as_parent(const struct compose_loader *l, const struct yaml_no
 	return sw_buf_take(&text);
 }
 
-/* The names must be those that a restore gives the data (manager/volumes/restore_plan.c). */
+/* The names must be those that a restore gives the data (manager/volumes/restore/restore_plan.c). */
 static void rename_objects(struct compose_loader *l, struct yaml_node *root, const char *section)
 {
 	if (yaml_get(root, section) == NULL)

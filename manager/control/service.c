@@ -22,7 +22,7 @@
 #include "manager/data/release_spec.h"
 #include "manager/data/review.h"
 #include "manager/http/site.h"
-#include "manager/volumes/awaited.h"
+#include "manager/volumes/restore/awaited.h"
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/container/restart_label.h"

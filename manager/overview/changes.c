@@ -2,8 +2,8 @@
 #include "base/mem.h"
 #include "manager/data/history.h"
 #include "manager/overview/survey.h"
-#include "manager/volumes/history_view.h"
-#include "manager/volumes/one_change.h"
+#include "manager/volumes/undo/history_view.h"
+#include "manager/volumes/undo/one_change.h"
 #include "proto/condition/texts.h"
 #include "proto/data/volume_group.h"
 

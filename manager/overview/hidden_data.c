@@ -5,8 +5,8 @@
 #include "base/str.h"
 #include "manager/data/left_behind.h"
 #include "manager/store/previews.h"
+#include "manager/volumes/data/two_sets.h"
 #include "manager/volumes/row.h"
-#include "manager/volumes/two_sets.h"
 #include "proto/data/volume_group.h"
 #include "proto/msg.h"
 

@@ -7,7 +7,7 @@
 #include "manager/http/open_ports.h"
 #include "manager/overview/internal.h"
 #include "manager/store/completion.h"
-#include "manager/volumes/history_view.h"
+#include "manager/volumes/undo/history_view.h"
 #include "proto/condition/task.h"
 #include "proto/condition/texts.h"
 #include "proto/data/volume_group.h"

@@ -38,7 +38,7 @@ static char *owner_by_last_place(const struct store *s, const char *name)
 	return *place->stack != 0 ? sw_strdup(place->stack) : NULL;
 }
 
-/* A restore may bring an anonymous volume before its service exists (manager/volumes/awaited.h). */
+/* A restore may bring an anonymous volume before its service exists (manager/volumes/restore/awaited.h). */
 static char *owner_by_restore(const struct store_tx *tx, const char *name)
 {
 	const Pb__VolumeGroup *g = copies_find_group(tx, name);

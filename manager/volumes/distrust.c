@@ -1,7 +1,7 @@
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/requests.h"
-#include "manager/volumes/sync.h"
+#include "manager/volumes/standby/sync.h"
 #include "proto/task_state.h"
 
 /* Such a task would be created where its data was then. Its successor is placed with open eyes. */

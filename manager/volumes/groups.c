@@ -4,11 +4,11 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/sched/holders.h"
-#include "manager/volumes/carry.h"
-#include "manager/volumes/first_use.h"
-#include "manager/volumes/joint_restore.h"
+#include "manager/volumes/carry/carry.h"
+#include "manager/volumes/data/first_use.h"
 #include "manager/volumes/reconcile.h"
-#include "manager/volumes/sync.h"
+#include "manager/volumes/restore/joint_restore.h"
+#include "manager/volumes/standby/sync.h"
 #include "proto/node/node_fault.h"
 
 struct groups {

@@ -6,7 +6,7 @@
 #include "manager/data/claims.h"
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
-#include "manager/volumes/sync.h"
+#include "manager/volumes/standby/sync.h"
 #include "proto/adopt_record.h"
 #include "proto/container.h"
 #include "proto/data/project_mount.h"

@@ -13,9 +13,9 @@
 #include "manager/data/copies.h"
 #include "manager/data/migrations.h"
 #include "manager/sched/holders.h"
-#include "manager/volumes/project_data.h"
+#include "manager/volumes/backup/project_data.h"
 #include "manager/volumes/reconcile.h"
-#include "manager/volumes/sync.h"
+#include "manager/volumes/standby/sync.h"
 #include "proto/data/held_data.h"
 
 enum { COPYING_MAX_MS = 48 * 3600 * 1000, CLOSING_MAX_MS = 30 * 60 * 1000 };

@@ -3,11 +3,11 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/history.h"
+#include "manager/volumes/backup/project_backup.h"
 #include "manager/volumes/members.h"
-#include "manager/volumes/project_backup.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
-#include "manager/volumes/sync.h"
+#include "manager/volumes/standby/sync.h"
 #include "proto/backup/backup_command.h"
 #include "proto/backup/backup_rules.h"
 

@@ -1,10 +1,10 @@
 #include "base/cron.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/volumes/project_backup.h"
-#include "manager/volumes/project_standby.h"
+#include "manager/volumes/backup/project_backup.h"
 #include "manager/volumes/reconcile.h"
 #include "manager/volumes/requests.h"
+#include "manager/volumes/standby/project_standby.h"
 #include "proto/node/node_fault.h"
 
 #include <sys/param.h>

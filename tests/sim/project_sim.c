@@ -9,9 +9,9 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/volumes/joint_restore.h"
-#include "manager/volumes/project_backup.h"
-#include "manager/volumes/project_restore.h"
+#include "manager/volumes/backup/project_backup.h"
+#include "manager/volumes/restore/joint_restore.h"
+#include "manager/volumes/restore/project_restore.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"
 #include "tests/sim/sim_seeds.h"

@@ -5,7 +5,7 @@
  */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/volumes/project_promotion.h"
+#include "manager/volumes/standby/project_promotion.h"
 #include "proto/msg.h"
 #include "tests/sim/project_sim.h"
 #include "tests/sim/sim_seeds.h"

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/backup/awaited_releases.h"
-#include "manager/volumes/joint_restore.h"
+#include "manager/volumes/restore/joint_restore.h"
 #include "proto/data/held_data.h"
 #include "proto/msg.h"
 #include "tests/lib/msg_text.h"

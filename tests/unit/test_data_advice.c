@@ -3,7 +3,7 @@
 /* Tests the history of a project's data, and what Swarm advises once there are two sets of data. */
 #include "base/id.h"
 #include "manager/data/history.h"
-#include "manager/volumes/listing.h"
+#include "manager/volumes/data/listing.h"
 #include "manager/volumes/requests.h"
 #include "proto/data/volume_group.h"
 #include "proto/deploy/risk.h"

@@ -1,7 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests what is said about the entries of a project's history, and when their undo is advised. */
-#include "manager/volumes/history_view.h"
+#include "manager/volumes/undo/history_view.h"
 #include "tests/unit/data_fixture.h"
 
 #define UNDO              "swarmctl stack undo shop "

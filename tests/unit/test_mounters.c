@@ -1,7 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests that the commands which take a host path away know everybody who mounts it. */
-#include "manager/volumes/listing.h"
+#include "manager/volumes/data/listing.h"
 #include "tests/unit/data_fixture.h"
 
 #define WRITER               SERVICE("shop_app", BIND("/srv/media", ""))

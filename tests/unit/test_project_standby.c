@@ -3,7 +3,7 @@
 /* Tests where the managers put a project's standby, and what they say before they promote it. */
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/volumes/pauses.h"
+#include "manager/volumes/backup/pauses.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/row.h"
 #include "manager/volumes/status.h"

@@ -3,8 +3,8 @@
 /* Tests what a synchronous standby means for deploys, placement and alerts. The nodes' reports are made up. */
 #include "base/str.h"
 #include "manager/overview/overview.h"
-#include "manager/volumes/sync.h"
-#include "manager/volumes/sync_status.h"
+#include "manager/volumes/standby/sync.h"
+#include "manager/volumes/standby/sync_status.h"
 #include "proto/standby/sync_state.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/yes_fixture.h"

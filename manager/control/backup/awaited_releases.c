@@ -2,14 +2,14 @@
  * Once an operation holds its services, the leader deploys its release: a generation with a rollback,
  * and a release that a target keeps after it has been read. Nothing is stored about an attempt, so a new
  * leader simply makes its own. An attempt that may pass is repeated until the operation's deadline
- * (manager/volumes/joint_restore.c). Any other failure ends the operation, with the data as it was.
+ * (manager/volumes/restore/joint_restore.c). Any other failure ends the operation, with the data as it was.
  */
 #include "manager/control/backup/awaited_releases.h"
 
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/backup/kept.h"
-#include "manager/volumes/joint_restore.h"
+#include "manager/volumes/restore/joint_restore.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 

@@ -5,7 +5,7 @@
 #include "base/str.h"
 #include "manager/control/backup/releases.h"
 #include "manager/store/previews.h"
-#include "manager/volumes/origin.h"
+#include "manager/volumes/backup/origin.h"
 #include "manager/volumes/requests.h"
 #include "proto/backup/kept_parts.h"
 #include "proto/backup/kept_schedule.h"

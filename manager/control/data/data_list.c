@@ -5,7 +5,7 @@
 #include "manager/control/internal.h"
 #include "manager/sched/holders.h"
 #include "manager/store/completion.h"
-#include "manager/volumes/listing.h"
+#include "manager/volumes/data/listing.h"
 #include "manager/volumes/row.h"
 #include "proto/adopt_record.h"
 #include "proto/container.h"

@@ -1,6 +1,6 @@
 /* Answers StackHistory. A project's entries outlive its stack, so the call goes by the name alone. */
 #include "manager/control/internal.h"
-#include "manager/volumes/history_view.h"
+#include "manager/volumes/undo/history_view.h"
 #include "proto/msg.h"
 
 void ctl_on_stack_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

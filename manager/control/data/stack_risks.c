@@ -7,7 +7,7 @@
 #include "manager/control/deploy/obstacles.h"
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/control/route/route_warnings.h"
-#include "manager/volumes/carry_plan.h"
+#include "manager/volumes/carry/carry_plan.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
 

@@ -3,8 +3,8 @@
 
 #include "base/mem.h"
 #include "manager/control/operator/scoped_writes.h"
-#include "manager/volumes/carry.h"
-#include "manager/volumes/carry_plan.h"
+#include "manager/volumes/carry/carry.h"
+#include "manager/volumes/carry/carry_plan.h"
 #include "proto/data/volume_group.h"
 #include "proto/msg.h"
 

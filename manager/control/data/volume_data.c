@@ -10,7 +10,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
 #include "manager/data/newer_backups.h"
-#include "manager/volumes/leftovers.h"
+#include "manager/volumes/data/leftovers.h"
 #include "manager/volumes/requests.h"
 #include "proto/data/anonymous_volumes.h"
 #include "proto/data/volume_group.h"

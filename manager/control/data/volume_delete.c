@@ -12,7 +12,7 @@
 #include "manager/data/copies.h"
 #include "manager/data/left_behind.h"
 #include "manager/scope/owner.h"
-#include "manager/volumes/project_data.h"
+#include "manager/volumes/backup/project_data.h"
 #include "manager/volumes/requests.h"
 #include "proto/data/deletion.h"
 #include "proto/data/volume_group.h"

@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
-#include "manager/volumes/pauses.h"
+#include "manager/volumes/backup/pauses.h"
 #include "proto/data/volume_group.h"
 #include "proto/expand.h"
 #include "proto/msg.h"

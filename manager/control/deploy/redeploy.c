@@ -5,7 +5,7 @@
 #include "manager/orch/orch.h"
 #include "manager/store/completion.h"
 #include "manager/store/task_requests.h"
-#include "manager/volumes/carry.h"
+#include "manager/volumes/carry/carry.h"
 #include "proto/compose_rules.h"
 #include "proto/condition/task.h"
 #include "proto/deploy/fate.h"

@@ -13,7 +13,7 @@
 #include "manager/control/network/encryption.h"
 #include "manager/control/network/orphan_ports.h"
 #include "manager/store/object_uses.h"
-#include "manager/volumes/memory_data.h"
+#include "manager/volumes/backup/memory_data.h"
 #include "proto/container.h"
 #include "proto/deploy/merge.h"
 #include "proto/msg.h"

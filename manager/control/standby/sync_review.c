@@ -8,7 +8,7 @@
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
 #include "manager/volumes/row.h"
-#include "manager/volumes/sync_status.h"
+#include "manager/volumes/standby/sync_status.h"
 #include "proto/standby/sync_state.h"
 #include "proto/standby/sync_support.h"
 
