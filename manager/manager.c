@@ -660,7 +660,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 		{control_project_methods, m->control},
 		{control_volume_methods, m->control},
 		{control_image_methods, m->control},
-		{control_kept_methods, m->control},
+		{control_saved_methods, m->control},
 		{0},
 	};
 	const struct rpc_server_options options = {

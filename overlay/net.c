@@ -466,7 +466,7 @@ static void net_on_tick(struct sw_timer *t)
 
 	fail_overdue_sandboxes(net);
 	net_check_underlay(net, full_check_due);
-	net_kept_on_tick(net);
+	net_held_ports_on_tick(net);
 	dns_server_retry_deferred_queries(net->dns);
 	if (full_check_due)
 		net_mark_all_dirty(net);
@@ -584,7 +584,7 @@ static void net_free(struct host_networking *net)
 		sync_removal_fini(&net->queued_removals[i]);
 	free(net->queued_removals);
 	gate_free(net->gate);
-	net_kept_fini(&net->kept);
+	net_held_ports_fini(&net->kept);
 	wireguard_fini(net);
 	sw_trouble_set(firewall_trouble, NULL);
 	free(net->firewall_error);
@@ -627,7 +627,7 @@ static int net_setup(struct host_networking *net, const struct net_options *opti
 		 net->name_prefix);
 	net->host.agent_port = options->agent_port;
 	net->host.manager_port = options->manager_port;
-	net_kept_init(&net->kept, options);
+	net_held_ports_init(&net->kept, options);
 	net->host.vxlan_port = VXLAN_PORT;
 	net->host.encrypted_vxlan_port = VXLAN_PORT + 1;
 	if (rc == 0)

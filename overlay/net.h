@@ -46,7 +46,7 @@ struct net_options {
 			   const struct sw_error *err);
 	/** Called when the underlay's MTU has changed, so that the managers can be notified. */
 	void (*on_mtu_change)(void *arg);
-	/** Called when net_describe_kept_ports or net_setup_error has something new to report. */
+	/** Called when net_describe_held_ports or net_setup_error has something new to report. */
 	void (*on_report_change)(void *arg);
 	void *arg;
 };
@@ -94,7 +94,7 @@ const char *net_wireguard_public_key(const struct host_networking *net, const ch
 void net_set_disk_link(struct host_networking *net, uint64_t disk_id, const Pb__SyncLink *link);
 
 /** Adds the published ports that programs on this host keep. */
-void net_describe_kept_ports(const struct host_networking *net, Pb__NodeDescription *d);
+void net_describe_held_ports(const struct host_networking *net, Pb__NodeDescription *d);
 /**
  * Opens the host's firewall to the ports on which the HTTP proxy listens, or closes it again if they
  * are 0. Until the first call, the rules of an earlier agent stay.

@@ -220,7 +220,7 @@ void batch_add_gate(struct host_networking *net, struct sync_batch *batch)
 		      takeover_commands = SW_BUF_INIT(BUFFER_SIZE_MAX);
 	const struct remote_endpoint *peers;
 
-	batch_add_kept(net, batch);
+	batch_add_held_ports(net, batch);
 	if (net->host.node_number == 0)
 		return;
 	peers = gate_peers(net->gate, &batch->host.n_peers);
@@ -259,7 +259,7 @@ void gate_record_result(struct host_networking *net, const struct sync_batch *ba
 				     : batch->err.code != 0    ? &batch->err
 							       : NULL;
 
-	net_kept_record_result(net, batch);
+	net_held_ports_record_result(net, batch);
 	if (batch->gate.ingress_version == 0)
 		return;
 	net->gate_takeover_attempted =

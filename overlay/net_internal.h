@@ -18,7 +18,7 @@
 #include "overlay/model/router.h"
 #include "overlay/model/view.h"
 #include "overlay/net.h"
-#include "overlay/net_kept.h"
+#include "overlay/net_held_ports.h"
 #include "overlay/saved_view.h"
 
 #include <net/if.h>
@@ -110,7 +110,7 @@ struct host_networking {
 	char *wireguard_error;         /* why this host can't encrypt */
 	bool has_tunnel;               /* the last batch has set WireGuard up */
 	struct ordered_map disk_links; /* (disk, 0) -> Pb__SyncLink */
-	struct net_kept kept;
+	struct net_held_ports kept;
 	struct gate *gate;
 	bool gate_takeover_attempted; /* we have tried to take over an earlier agent's rules */
 	bool gate_uses_saved_state;   /* the ingress view came from gate_load_saved_state */

@@ -1,6 +1,6 @@
 # The .proto files are compiled into the build directory. Include a generated header with a path such as
 # "proto/types.pb-c.h".
-set(protos routing preview volume types deploy overview store control dispatch ca raft local peer health task_access probe project history adopt kept logins buildkit)
+set(protos routing preview volume types deploy overview store control dispatch ca raft local peer health task_access probe project history adopt saved_cluster logins buildkit)
 list(TRANSFORM protos APPEND .proto OUTPUT_VARIABLE proto_files)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${proto_files})
 include(${PROJECT_SOURCE_DIR}/cmake/rpc_signatures.cmake)

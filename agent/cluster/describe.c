@@ -166,7 +166,7 @@ Pb__NodeDescription *describe_node(const struct node_description_input *input)
 		description->egress_addresses = net_egress_capacity(input->net);
 		description->mtu = net_underlay_mtu(input->net);
 		add_wireguard_key(description, input->net);
-		net_describe_kept_ports(input->net, description);
+		net_describe_held_ports(input->net, description);
 	}
 	description->peer_port = input->peer_port;
 	description->history_interval_ms = input->history_interval_ms;

@@ -82,7 +82,7 @@ static void call_on_end(void *arg, const struct sw_error *err)
 	(void)err; /* the caller has got it */
 	duties_end_target_turn(call->env->duties, call->turn);
 	call->env->n_calls--;
-	kept_list_fini(&call->list);
+	saved_list_fini(&call->list);
 	msg_free(call->request);
 	free(call);
 }

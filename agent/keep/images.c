@@ -42,19 +42,19 @@ static int save_layers(struct keep_call *call, const char *origin, const struct 
 		       char ***ret_names, struct sw_error *err)
 {
 	for (char **id = image->config.diff_ids; id != NULL && *id != NULL; id++) {
-		sw_autofree char *name = sw_asprintf(KEPT_LAYER "%s", *id);
-		const struct kept_part part = {.name = name, .origin = (char *)origin};
+		sw_autofree char *name = sw_asprintf(SAVED_LAYER "%s", *id);
+		const struct saved_part part = {.name = name, .origin = (char *)origin};
 		struct layer layer = {call->env->images->store, *id};
 
 		*ret_names = sw_strv_add(*ret_names, name);
-		if (kept_list_find(&call->list, name) == NULL &&
+		if (saved_list_find(&call->list, name) == NULL &&
 		    keep_write_part(call, &part, export_layer, &layer, err) != 0)
 			return err->code;
 	}
 	return 0;
 }
 
-static int save_pinned(struct keep_call *call, struct kept_part part, const Pb__KeptImage *wish,
+static int save_pinned(struct keep_call *call, struct saved_part part, const Pb__KeptImage *wish,
 		       const struct img_image *image, struct sw_error *err)
 {
 	sw_auto(img_documents) struct img_documents d = {0};
@@ -62,7 +62,7 @@ static int save_pinned(struct keep_call *call, struct kept_part part, const Pb__
 
 	if (save_layers(call, part.origin, image, &layers, err) != 0)
 		return err->code;
-	if (kept_list_find(&call->list, part.name) != NULL)
+	if (saved_list_find(&call->list, part.name) != NULL)
 		return 0;
 	if (img_store_get_config_and_manifest(call->env->images->store, image->id, &d.config,
 					      &d.config_len, &d.manifest, &d.manifest_len,
@@ -79,10 +79,10 @@ int keep_save_image(struct keep_call *call, const char *origin, const Pb__KeptIm
 		    struct sw_error *err)
 {
 	const struct images_env *env = call->env->images;
-	sw_autofree char *name = sw_asprintf(KEPT_IMAGE "%s", wish->id);
+	sw_autofree char *name = sw_asprintf(SAVED_IMAGE "%s", wish->id);
 	struct img_image *image = NULL;
 
-	if (kept_list_has_whole(&call->list, name))
+	if (saved_list_has_whole(&call->list, name))
 		return 0;
 	if (lookup_fetch_by_id(env, worker_get_call(call->worker)->bridge, wish->id, err) != 0) {
 		err->code = SW_EUNAVAIL; /* a node's timeout is not the target's */
@@ -90,8 +90,8 @@ int keep_save_image(struct keep_call *call, const char *origin, const Pb__KeptIm
 	}
 	if (img_store_get_and_pin(env->store, wish->id, &image, err) != 0)
 		return err->code;
-	int rc = save_pinned(call, (struct kept_part){.name = name, .origin = (char *)origin}, wish,
-			     image, err);
+	int rc = save_pinned(call, (struct saved_part){.name = name, .origin = (char *)origin},
+			     wish, image, err);
 
 	img_store_unpin(env->store, image->id);
 	img_image_free(image);
@@ -108,8 +108,8 @@ static int feed_unpacker(void *arg, const void *p, size_t n, struct sw_error *er
 static int unpack_layer(struct keep_call *call, const char *diff_id, const char *dir,
 			uint64_t *ret_size, struct sw_error *err)
 {
-	sw_autofree char *name = sw_asprintf(KEPT_LAYER "%s", diff_id);
-	const struct kept_part *part = kept_list_find(&call->list, name);
+	sw_autofree char *name = sw_asprintf(SAVED_LAYER "%s", diff_id);
+	const struct saved_part *part = saved_list_find(&call->list, name);
 	struct img_unpack_result unpacked;
 	struct img_unpack *unpacker;
 
@@ -188,10 +188,10 @@ static int add_image(struct keep_call *call, const Pb__KeptImage *wish, const Pb
 static int read_image(struct keep_call *call, const Pb__KeptImage *wish, const char *id,
 		      struct sw_error *err)
 {
-	sw_autofree char *name = sw_asprintf(KEPT_IMAGE "%s", id);
+	sw_autofree char *name = sw_asprintf(SAVED_IMAGE "%s", id);
 	sw_automsg Pb__PeerImage *image = NULL;
 
-	if (keep_read_message(call, kept_list_find(&call->list, name), &pb__peer_image__descriptor,
+	if (keep_read_message(call, saved_list_find(&call->list, name), &pb__peer_image__descriptor,
 			      &image, err) != 0)
 		return err->code;
 	if (!img_document_has_digest((const char *)image->config.data, image->config.len, id))
@@ -234,15 +234,15 @@ static int give_name(const struct images_env *env, const char *id, const char *r
 }
 
 /* Returns NULL if the image is a registry's, for all that the target knows. */
-static const char *find_id(const struct kept_list *list, const Pb__KeptImage *wish)
+static const char *find_id(const struct saved_list *list, const Pb__KeptImage *wish)
 {
-	const struct kept_part *part = NULL;
+	const struct saved_part *part = NULL;
 
 	if (*wish->id != 0)
 		return wish->id;
 	for (size_t i = 0; part == NULL && i < wish->n_references; i++)
-		part = kept_list_find_image(list, wish->references[i]);
-	return part != NULL ? part->name + strlen(KEPT_IMAGE) : NULL;
+		part = saved_list_find_image(list, wish->references[i]);
+	return part != NULL ? part->name + strlen(SAVED_IMAGE) : NULL;
 }
 
 int keep_load_image(struct keep_call *call, const Pb__KeptImage *wish, struct sw_error *err)

@@ -3,8 +3,8 @@
 
 #include "agent/keep/keep.h"
 #include "agent/volume/backup/restic.h"
-#include "proto/backup/kept_parts.h"
-#include "proto/kept.pb-c.h"
+#include "proto/backup/saved_parts.h"
+#include "proto/saved_cluster.pb-c.h"
 
 /** One call's dealings with a repository. */
 struct keep_call {
@@ -13,7 +13,7 @@ struct keep_call {
 	ProtobufCMessage *request; /* or the first of a stream; owned */
 	struct worker *worker;
 	const Pb__BackupTargetSpec *target; /* set by `work` */
-	struct kept_list list;
+	struct saved_list list;
 	struct target_turn *turn; /* at the target, until the call ends */
 };
 
@@ -38,13 +38,13 @@ typedef int keep_source_fn(void *arg, img_sink sink, void *sink_arg, struct sw_e
 /** Reads call->list. A writer also removes the locks of programs that have died. */
 int keep_list_parts(struct keep_call *call, bool will_write, struct sw_error *err) SW_MUST_CHECK;
 /** Saves the part, whose `snapshot` is ignored, and adds it to call->list. */
-int keep_write_part(struct keep_call *call, const struct kept_part *part, keep_source_fn *source,
+int keep_write_part(struct keep_call *call, const struct saved_part *part, keep_source_fn *source,
 		    void *arg, struct sw_error *err) SW_MUST_CHECK;
 /** `part` may be NULL, which is an error. The sink may get some bytes even if this fails. */
-int keep_read_part(struct keep_call *call, const struct kept_part *part, img_sink sink, void *arg,
+int keep_read_part(struct keep_call *call, const struct saved_part *part, img_sink sink, void *arg,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Reads a part that is one message. The caller frees the message in *ret. */
-int keep_read_message(struct keep_call *call, const struct kept_part *part,
+int keep_read_message(struct keep_call *call, const struct saved_part *part,
 		      const ProtobufCMessageDescriptor *type, void *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
 int keep_remove_parts(struct keep_call *call, char *const *snapshots, bool frees_room,

@@ -1,6 +1,6 @@
 /**
  * Writes the cluster's state and the projects' releases to a backup target, and reads them back
- * (docs/protocols/kept-cluster.md). Each call is served by a thread of its own.
+ * (docs/protocols/saved-cluster.md). Each call is served by a thread of its own.
  */
 #pragma once
 

@@ -15,7 +15,7 @@ static int send_to_caller(void *arg, const void *p, size_t n, struct sw_error *e
 				       n, err);
 }
 
-static int send_part(struct keep_call *call, const struct kept_part *part, struct sw_error *err)
+static int send_part(struct keep_call *call, const struct saved_part *part, struct sw_error *err)
 {
 	if (keep_read_part(call, part, send_to_caller, call, err) != 0)
 		return err->code;
@@ -64,7 +64,7 @@ static int load_trees(struct loader *loader, char *const *trees, size_t n, struc
 	return 0;
 }
 
-static int load_release(struct loader *loader, const struct kept_part *part, struct sw_error *err)
+static int load_release(struct loader *loader, const struct saved_part *part, struct sw_error *err)
 {
 	sw_automsg Pb__KeptRelease *release = NULL;
 
@@ -80,7 +80,7 @@ static void begin_report(void *arg, void *errand)
 	peers_report_images(arg, rpc_errand_end, errand);
 }
 
-static int load_all(struct loader *loader, const struct kept_part *release,
+static int load_all(struct loader *loader, const struct saved_part *release,
 		    const Pb__KeptLoadRequest *r, struct sw_error *err)
 {
 	struct keep_call *call = loader->call;
@@ -99,13 +99,13 @@ static int load_all(struct loader *loader, const struct kept_part *release,
 int keep_serve_load(struct keep_call *call, struct sw_error *err)
 {
 	const Pb__KeptLoadRequest *r = (const Pb__KeptLoadRequest *)call->request;
-	sw_autofree char *name = sw_asprintf(KEPT_RELEASE "%s", r->release);
+	sw_autofree char *name = sw_asprintf(SAVED_RELEASE "%s", r->release);
 	struct loader loader = {call};
 
 	call->target = r->target;
 	if (keep_list_parts(call, /* will_write */ false, err) != 0)
 		return err->code;
-	const struct kept_part *release = kept_list_find(&call->list, name);
+	const struct saved_part *release = saved_list_find(&call->list, name);
 
 	if (release == NULL && !r->is_release_optional)
 		return sw_fail(err, SW_ENOTFOUND,
@@ -139,14 +139,14 @@ int keep_serve_state(struct keep_call *call, struct sw_error *err)
 	const Pb__KeptStateRequest *r = (const Pb__KeptStateRequest *)call->request;
 	const char *where = r->target != NULL ? r->target->repository : "";
 	Pb__KeptEvent chosen = PB__KEPT_EVENT__INIT;
-	const struct kept_wish wish = {*r->origin != 0 ? r->origin : NULL, r->until_ms, r->damaged,
-				       r->n_damaged};
-	const struct kept_part *state;
+	const struct saved_wish wish = {*r->origin != 0 ? r->origin : NULL, r->until_ms, r->damaged,
+					r->n_damaged};
+	const struct saved_part *state;
 
 	call->target = r->target;
 	if (keep_list_parts(call, /* will_write */ false, err) != 0)
 		return explain_failure_to_open(where, err);
-	if (kept_list_pick_state(&call->list, &wish, where, &state, err) != 0)
+	if (saved_list_pick_state(&call->list, &wish, where, &state, err) != 0)
 		return err->code;
 	chosen.snapshot = state->snapshot;
 	chosen.origin = state->origin;

@@ -53,7 +53,7 @@ static bool await_retry(const struct keep_call *call, struct sw_retry *retry, st
 
 /* ---- listing ---- */
 
-static void add_snapshot(struct kept_list *list, const json_t *snapshot)
+static void add_snapshot(struct saved_list *list, const json_t *snapshot)
 {
 	const json_t *tags = json_object_get(snapshot, "tags");
 	size_t n_tags = json_array_size(tags);
@@ -61,12 +61,12 @@ static void add_snapshot(struct kept_list *list, const json_t *snapshot)
 
 	for (size_t i = 0; i < n_tags; i++)
 		texts[i] = (char *)(json_string_value(json_array_get(tags, i)) ?: "");
-	kept_list_add(list, json_string_value(json_object_get(snapshot, "id")) ?: "",
-		      json_string_value(json_object_get(snapshot, "hostname")) ?: "", texts);
+	saved_list_add(list, json_string_value(json_object_get(snapshot, "id")) ?: "",
+		       json_string_value(json_object_get(snapshot, "hostname")) ?: "", texts);
 }
 
 /* The array is parsed one snapshot at a time, because years of backups would not fit in memory. */
-static bool parse_list(FILE *file, struct kept_list *list)
+static bool parse_list(FILE *file, struct saved_list *list)
 {
 	int next = fgetc(file);
 
@@ -208,11 +208,11 @@ static void add_option(char ***args, const char *name, const char *value)
 	*args = sw_strv_add(*args, option);
 }
 
-static int try_to_write_part(struct keep_call *call, const struct kept_part *part,
+static int try_to_write_part(struct keep_call *call, const struct saved_part *part,
 			     keep_source_fn *source, void *arg, struct sw_error *err)
 {
 	sw_auto(transfer) struct transfer t = {call->worker, -1, -1, .source = source, .arg = arg};
-	sw_autostrv char **tags = kept_part_list_tags(part);
+	sw_autostrv char **tags = saved_part_list_tags(part);
 	sw_autostrv char **args =
 		sw_strv_split("backup --quiet --json --force --stdin --stdin-filename=part", ' ');
 	sw_autofree char *output = NULL;
@@ -239,12 +239,12 @@ static int try_to_write_part(struct keep_call *call, const struct kept_part *par
 	const char *digits = field + strlen("\"snapshot_id\":\"");
 	sw_autofree char *id = sw_strndup(digits, strcspn(digits, "\""));
 
-	kept_list_add(&call->list, id, part->origin, tags);
+	saved_list_add(&call->list, id, part->origin, tags);
 	known_ranks_note_snapshot(call->target, id, 0);
 	return 0;
 }
 
-int keep_write_part(struct keep_call *call, const struct kept_part *part, keep_source_fn *source,
+int keep_write_part(struct keep_call *call, const struct saved_part *part, keep_source_fn *source,
 		    void *arg, struct sw_error *err)
 {
 	struct sw_retry retry = {0};
@@ -268,7 +268,7 @@ int keep_remove_parts(struct keep_call *call, char *const *snapshots, bool frees
 
 /* ---- reading ---- */
 
-static int try_to_read_part(struct keep_call *call, const struct kept_part *part,
+static int try_to_read_part(struct keep_call *call, const struct saved_part *part,
 			    struct transfer *t, struct sw_error *err)
 {
 	transfer_fini(t); /* an earlier attempt has left its socket */
@@ -280,7 +280,7 @@ static int try_to_read_part(struct keep_call *call, const struct kept_part *part
 	return run(call, r, args, WORK_TIMEOUT_MS, NULL, err);
 }
 
-int keep_read_part(struct keep_call *call, const struct kept_part *part, img_sink sink, void *arg,
+int keep_read_part(struct keep_call *call, const struct saved_part *part, img_sink sink, void *arg,
 		   struct sw_error *err)
 {
 	sw_auto(transfer) struct transfer t = {call->worker, -1, -1, .sink = sink, .arg = arg};
@@ -300,7 +300,7 @@ static int add_to_buffer(void *arg, const void *p, size_t n, struct sw_error *er
 	return sw_buf_add(arg, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "its snapshot is too large");
 }
 
-int keep_read_message(struct keep_call *call, const struct kept_part *part,
+int keep_read_message(struct keep_call *call, const struct saved_part *part,
 		      const ProtobufCMessageDescriptor *type, void *ret, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(MESSAGE_MAX_BYTES);

@@ -80,7 +80,7 @@ static int receive_items(struct save *save, struct sw_error *err)
 
 static bool is_state(const struct item *item)
 {
-	return item->part->file != NULL && sw_streq(item->part->file->part, KEPT_STATE);
+	return item->part->file != NULL && sw_streq(item->part->file->part, SAVED_STATE);
 }
 
 static int receive(struct save *save, struct sw_error *err)
@@ -125,12 +125,13 @@ static int save_file(const struct save *save, struct item *item, struct sw_error
 {
 	const Pb__KeptFile *file = item->part->file;
 	sw_autofree char **needs = sw_new_n(char *, file->n_needs + 1);
-	struct kept_part part = {.name = file->part, .origin = save->terms->origin, .needs = needs};
+	struct saved_part part = {
+		.name = file->part, .origin = save->terms->origin, .needs = needs};
 
 	if (is_state(item)) {
-		part.order = kept_list_next_order(&save->call->list);
+		part.order = saved_list_next_order(&save->call->list);
 		part.saved_ms = save->terms->saved_ms;
-	} else if (kept_list_find(&save->call->list, file->part) != NULL) {
+	} else if (saved_list_find(&save->call->list, file->part) != NULL) {
 		return 0;
 	}
 	for (size_t i = 0; i < file->n_needs; i++)
@@ -159,7 +160,7 @@ static void remove_expired(const struct save *save)
 {
 	bool has_bulk;
 	sw_autostrv char **expired =
-		kept_list_expired(&save->call->list, save->terms->origin, &has_bulk);
+		saved_list_expired(&save->call->list, save->terms->origin, &has_bulk);
 	struct sw_error err;
 
 	if (sw_strv_len(expired) < (save->terms->is_daily ? 1 : EXPIRED_MIN))
@@ -181,7 +182,7 @@ int keep_serve_save(struct keep_call *call, struct sw_error *err)
 	for (size_t i = 0; i < save.n_items; i++)
 		if (save_item(&save, &save.items[i], err) != 0)
 			return err->code;
-	done.snapshot = kept_list_find(&call->list, KEPT_STATE)->snapshot;
+	done.snapshot = saved_list_find(&call->list, SAVED_STATE)->snapshot;
 	if (keep_send(call, &done, err) != 0)
 		return err->code;
 	if (save.terms->may_remove)

@@ -82,11 +82,11 @@ static void begin_fetch(void *arg, void *errand)
 int keep_save_tree(struct keep_call *call, const char *origin, const char *tree,
 		   struct sw_error *err)
 {
-	sw_autofree char *name = sw_asprintf(KEPT_TREE "%s", tree);
-	const struct kept_part part = {.name = name, .origin = (char *)origin};
+	sw_autofree char *name = sw_asprintf(SAVED_TREE "%s", tree);
+	const struct saved_part part = {.name = name, .origin = (char *)origin};
 	struct tree_source source = {call->env->projects, tree};
 
-	if (kept_list_find(&call->list, name) != NULL)
+	if (saved_list_find(&call->list, name) != NULL)
 		return 0;
 	if (check_tree(tree, err) != 0)
 		return err->code;
@@ -156,7 +156,7 @@ static int receive_blobs(void *arg, const void *p, size_t n, struct sw_error *er
 
 static int read_tree(struct keep_call *call, struct tree_sink *sink, struct sw_error *err)
 {
-	sw_autofree char *name = sw_asprintf(KEPT_TREE "%s", sink->tree);
+	sw_autofree char *name = sw_asprintf(SAVED_TREE "%s", sink->tree);
 	sw_autofree char *text = sw_asprintf("Loading the sent files %.12s", sink->tree);
 	bool is_complete;
 
@@ -165,7 +165,7 @@ static int read_tree(struct keep_call *call, struct tree_sink *sink, struct sw_e
 	if (is_complete)
 		return 0;
 	if (keep_report_progress(call, text, err) != 0 ||
-	    keep_read_part(call, kept_list_find(&call->list, name), receive_blobs, sink, err) != 0)
+	    keep_read_part(call, saved_list_find(&call->list, name), receive_blobs, sink, err) != 0)
 		return err->code;
 	if (store_pending(sink, err) != 0 || find_whether_complete(sink, &is_complete, err) != 0)
 		return err->code;

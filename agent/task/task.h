@@ -349,7 +349,7 @@ void task_prepare_manual_stop(struct task *t);
 /** Signals the task's program. After SIGKILL or the stop signal, an exit is not followed by a restart. */
 int task_kill(struct task *t, int signal, struct sw_error *err) SW_MUST_CHECK;
 
-/* takeover.c */
+/* reattach.c */
 /** Restores the task from its record after an agent restart. `c` is its container, or NULL. */
 void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
 

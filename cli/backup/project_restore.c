@@ -4,9 +4,9 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/backup/joint_follow.h"
-#include "cli/backup/kept_release.h"
 #include "cli/backup/project_calls.h"
 #include "cli/backup/restore_report.h"
+#include "cli/backup/saved_release.h"
 #include "cli/output/question.h"
 #include "proto/backup/backup_snapshot.h"
 #include "proto/data/volume_group.h"
@@ -267,19 +267,19 @@ static int fetch_release(const struct restoring *r, struct sw_error *err)
 		fprintf(r->out->out,
 			"It would also deploy that backup's release, generation %llu.\n",
 			(unsigned long long)s->point->generation);
-		return kept_release_print_plan(r->client, r->out, s->target, r->stack,
-					       s->point->release, err);
+		return saved_release_print_plan(r->client, r->out, s->target, r->stack,
+						s->point->release, err);
 	}
-	if (kept_release_fetch(r->client, r->out, s->target, r->stack, s->point->release, &lacks,
-			       err) != 0)
+	if (saved_release_fetch(r->client, r->out, s->target, r->stack, s->point->release, &lacks,
+				err) != 0)
 		return sw_wrap(err, "nothing was restored");
 	for (size_t i = 0; i < sw_strv_len(lacks); i++)
 		reporter_warn(r->out, "%s", lacks[i]);
 	if (lacks != NULL && !r->out->says_yes)
 		return question_refuse(
 			r->out, "nothing was restored, because the release is not complete", err);
-	if (kept_release_print_plan(r->client, r->out, s->target, r->stack, s->point->release,
-				    err) != 0)
+	if (saved_release_print_plan(r->client, r->out, s->target, r->stack, s->point->release,
+				     err) != 0)
 		return sw_wrap(err, "nothing was restored");
 	return 0;
 }
@@ -289,8 +289,8 @@ static int deploy_release(const struct restoring *r, uint64_t operation_id, stru
 	const Pb__BackupSnapshot *s = r->table->main;
 	sw_automsg Pb__StackApplyReply *deployed = NULL;
 
-	return kept_release_deploy(r->client, r->out, s->target, r->stack, s->point->release,
-				   operation_id, &deployed, err);
+	return saved_release_deploy(r->client, r->out, s->target, r->stack, s->point->release,
+				    operation_id, &deployed, err);
 }
 
 static int restoring_on_held(void *arg, struct sw_error *err)

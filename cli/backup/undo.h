@@ -1,4 +1,4 @@
-/** The steps of `stack undo`, which the dashboard takes too (docs/protocols/history.md#undo). */
+/** The steps of `stack undo`, which the dashboard takes too (docs/protocols/undo.md#undo). */
 #pragma once
 
 #include "cli/client/client.h"

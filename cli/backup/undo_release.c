@@ -2,11 +2,11 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/backup/kept_release.h"
+#include "cli/backup/saved_release.h"
 #include "cli/deploy/review.h"
 #include "proto/deploy/missing_parts.h"
-#include "proto/kept.pb-c.h"
 #include "proto/msg.h"
+#include "proto/saved_cluster.pb-c.h"
 
 /* ---- the dry run ---- */
 
@@ -97,8 +97,8 @@ static int prepare_generation(const struct undo *u, Pb__StackApplyReply **ret, s
 
 	if (!lacks_image && !lacks_files)
 		return rc;
-	int fetched = kept_release_fetch_generation(u->client, u->out, u->stack,
-						    u->plan->generation, &lacks, &why);
+	int fetched = saved_release_fetch_generation(u->client, u->out, u->stack,
+						     u->plan->generation, &lacks, &why);
 
 	/* Most clusters have no target that keeps releases, and then the first error says it all. */
 	if (fetched == SW_EPRECOND && lacks_image)
@@ -114,8 +114,8 @@ static int fetch_release(const struct undo *u, struct sw_error *err)
 {
 	sw_autostrv char **lacks = NULL;
 
-	return kept_release_fetch(u->client, u->out, u->release_target, u->stack, u->plan->release,
-				  &lacks, err)
+	return saved_release_fetch(u->client, u->out, u->release_target, u->stack, u->plan->release,
+				   &lacks, err)
 		       ?: check_nothing_lacks(lacks, err);
 }
 
@@ -133,7 +133,7 @@ static int prepare_kept_release(struct undo *u, Pb__StackApplyReply **ret, struc
 		return rc;
 	Pb__KeptReleaseRequest request = PB__KEPT_RELEASE_REQUEST__INIT;
 	sw_auto(review) struct review review = {u->client, u->out, &request.base,
-						.plan = kept_release_review_on_plan};
+						.plan = saved_release_review_on_plan};
 
 	request.target = u->release_target ?: "";
 	request.stack = (char *)u->stack;
@@ -157,6 +157,6 @@ int undo_release_deploy(const struct undo *u, struct sw_error *err)
 
 	if (u->plan->generation != 0)
 		return client_call(u->client, METHOD_StackRollback, &request.base, &reply, err);
-	return kept_release_deploy(u->client, u->out, u->release_target, u->stack, u->plan->release,
-				   u->plan->operation_id, &reply, err);
+	return saved_release_deploy(u->client, u->out, u->release_target, u->stack,
+				    u->plan->release, u->plan->operation_id, &reply, err);
 }

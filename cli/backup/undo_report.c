@@ -4,8 +4,8 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "cli/backup/kept_release.h"
 #include "cli/backup/project_calls.h"
+#include "cli/backup/saved_release.h"
 #include "cli/output/human.h"
 #include "cli/output/plan.h"
 #include "cli/output/table.h"
@@ -149,7 +149,7 @@ static void print_release(const struct undo *u, Pb__StackApplyReply *deploy)
 {
 	if (deploy->risk_report != NULL)
 		drop_risks_of_returning_data(u->plan, deploy->risk_report);
-	kept_release_drop_remedies(deploy->risk_report);
+	saved_release_drop_remedies(deploy->risk_report);
 	drop_notes_of_rollback(deploy);
 	plan_print(u->out, deploy,
 		   (struct plan_style){.source = "that release", .shortens_digests = true});

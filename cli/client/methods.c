@@ -3,9 +3,9 @@
 
 #include "proto/adopt.pb-c.h"
 #include "proto/control.pb-c.h"
-#include "proto/kept.pb-c.h"
 #include "proto/local.pb-c.h"
 #include "proto/project.pb-c.h"
+#include "proto/saved_cluster.pb-c.h"
 
 const struct rpc_method cli_methods[METHOD_COUNT] = {
 #define X(name, snake_name, routing_, callers) \

@@ -5,7 +5,7 @@
 #include "base/id.h"
 #include "base/str.h"
 #include "cli/cmd/host_check.h"
-#include "cli/ssh/kept_release.h"
+#include "cli/ssh/installed_release.h"
 #include "cli/ssh/remote.h"
 #include "proto/msg.h"
 
@@ -92,7 +92,7 @@ static int choose_release(struct addition *a, struct sw_error *err)
 	if (cli_fetch_all(a->cli, PB__KIND__KIND_NODE, &nodes, err) != 0)
 		return err->code;
 	a->has_chosen_release = true;
-	kept_release_survey(r, &nodes);
+	installed_release_survey(r, &nodes);
 	if (r->cluster_version == NULL)
 		return 0;
 	if (!r->is_named && r->index != NULL &&
@@ -100,7 +100,7 @@ static int choose_release(struct addition *a, struct sw_error *err)
 		free(r->version);
 		r->version = sw_strdup(r->cluster_version);
 	} else if (!r->is_named) {
-		kept_release_open(r);
+		installed_release_open(r);
 	}
 	if (r->version != NULL && !sw_streq(r->version, r->cluster_version))
 		cli_warn("the cluster runs %s, but %s has %s, which is installed all the same. To "

@@ -1,4 +1,4 @@
-/* `stack history`: a stack's generations, and the entries about its data (docs/protocols/history.md). */
+/* `stack history`: a stack's generations, and the entries about its data (docs/protocols/undo.md). */
 #include "cli/cmd/cmd.h"
 
 #include "base/assert.h"

@@ -8,7 +8,7 @@
 #include "cli/output/human.h"
 #include "cli/output/question.h"
 #include "cli/output/text.h"
-#include "cli/ssh/kept_release.h"
+#include "cli/ssh/installed_release.h"
 #include "cli/ssh/remote.h"
 #include "cli/ssh/upgrade_plan.h"
 #include "cli/tunnel/saved.h"
@@ -106,7 +106,7 @@ static int observe(struct upgrade *u, struct sw_error *err)
 	    (u->latest_id != 0 && (rc = count_idle_tasks(u, u->latest_id, &n_idle, err)) != 0))
 		return rc;
 	if (u->nodes == NULL)
-		kept_release_survey(&u->release, &nodes);
+		installed_release_survey(&u->release, &nodes);
 	u->next_format = cluster->cluster != NULL ? cluster->cluster->next_format_version : 0;
 	u->is_format_on_hold = cluster->cluster != NULL && cluster->cluster->format_upgrade_on_hold;
 	free(u->nodes);
@@ -227,7 +227,7 @@ static int choose_release(struct upgrade *u, struct sw_error *err)
 
 	r->server_ssh = cli_option_value(u->cli, "ssh");
 	if (!r->is_named && (r->location == NULL || is_outdated))
-		kept_release_open(r);
+		installed_release_open(r);
 	if (r->location == NULL)
 		return sw_fail(err, SW_EPRECOND, NO_RELEASE_TEXT);
 	return r->version == NULL ? find_hosted_version(u, err) : 0;

@@ -123,7 +123,7 @@ int cmd_backup_target_create(struct cli *cli, struct sw_error *err)
 }
 
 /* The caller frees the result. */
-static char *describe_kept_state(const Pb__BackupTarget *target)
+static char *describe_saved_state(const Pb__BackupTarget *target)
 {
 	const Pb__KeptState *kept = target->kept;
 	const char *remark = "";
@@ -153,7 +153,7 @@ int cmd_backup_target_ls(struct cli *cli, struct sw_error *err)
 		const Pb__BackupTarget *target = (const Pb__BackupTarget *)targets.items[i];
 		const Pb__BackupTargetSpec *spec = target->spec;
 		const Pb__Node *n = cli_find_by_id(&nodes, spec->node_id);
-		sw_autofree char *cluster = describe_kept_state(target);
+		sw_autofree char *cluster = describe_saved_state(target);
 
 		json_array_append_new(rows,
 				      json_pack("{ss, ss, ss, ss, ss}", "ID", spec->name, "Name",

@@ -1,5 +1,5 @@
 #include "cli/cmd/deploy_command.h"
-#include "cli/backup/kept_release.h"
+#include "cli/backup/saved_release.h"
 #include "cli/deploy/wait_departures.h"
 #include "proto/deploy/missing_parts.h"
 
@@ -367,7 +367,8 @@ static int roll_back_with_kept_parts(struct deploy *d, const char *ref, uint64_t
 	int rc = deploy_roll_back(d, ref, generation, err);
 
 	if (rc == 0 && awaits_kept_files(d))
-		(void)kept_release_fetch_for_rollback(d->client, d->out, ref, d->reply->generation);
+		(void)saved_release_fetch_for_rollback(d->client, d->out, ref,
+						       d->reply->generation);
 	if (rc != SW_EPRECOND || strstr(err->msg, PHRASE_IMAGE_IS_MISSING) == NULL)
 		return rc;
 	if (d->intent->is_dry_run) {
@@ -375,7 +376,7 @@ static int roll_back_with_kept_parts(struct deploy *d, const char *ref, uint64_t
 				      "first looks for the image there");
 		return rc;
 	}
-	if (!kept_release_fetch_for_rollback(d->client, d->out, ref, generation))
+	if (!saved_release_fetch_for_rollback(d->client, d->out, ref, generation))
 		return rc;
 	return deploy_roll_back(d, ref, generation, err);
 }

@@ -6,10 +6,10 @@
 
 #include "base/fs.h"
 #include "base/mem.h"
-#include "cli/backup/kept_release.h"
 #include "cli/backup/project_restore.h"
 #include "cli/backup/restore_report.h"
 #include "cli/backup/return_plan.h"
+#include "cli/backup/saved_release.h"
 #include "cli/deploy/wait.h"
 #include "cli/deploy/wait_routes.h"
 #include "proto/backup/cluster_pause.h"
@@ -120,8 +120,8 @@ static int fetch_release(struct comeback *x, const char *project, const char *re
 			 struct sw_error *err)
 {
 	sw_autostrv char **lacks = NULL;
-	int rc = kept_release_fetch(x->cli->client, cli_reporter(x->cli), x->target, project,
-				    release, &lacks, err);
+	int rc = saved_release_fetch(x->cli->client, cli_reporter(x->cli), x->target, project,
+				     release, &lacks, err);
 
 	for (size_t i = 0; i < sw_strv_len(lacks); i++)
 		return_gaps_add(
@@ -147,9 +147,9 @@ static int restore_release(struct comeback *x, const char *project,
 	       "that.\n",
 	       project);
 	return fetch_release(x, project, plan->release, err)
-		       ?: kept_release_deploy(x->cli->client, cli_reporter(x->cli), x->target,
-					      project, plan->release, /* operation_id */ 0, &reply,
-					      err);
+		       ?: saved_release_deploy(x->cli->client, cli_reporter(x->cli), x->target,
+					       project, plan->release, /* operation_id */ 0, &reply,
+					       err);
 }
 
 static bool is_held(const struct comeback *x, const struct project_return *plan)

@@ -9,8 +9,8 @@
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"
-#include "cli/backup/kept_state.h"
 #include "cli/backup/restore.h"
+#include "cli/backup/saved_state.h"
 #include "cli/cmd/volume_data.h"
 #include "cli/output/human.h"
 #include "proto/backup/cluster_pause.h"
@@ -162,7 +162,7 @@ static int take_over_target(struct cli *cli, Pb__BackupTargetSpec *spec, uint64_
 
 static int restore_cluster(struct cli *cli, const Pb__KeptStateRequest *wish, struct sw_error *err)
 {
-	sw_auto(kept_state) struct kept_state kept = {0};
+	sw_auto(saved_state) struct saved_state kept = {0};
 	sw_automsg Pb__InfoReply *info = NULL;
 	uint64_t cluster_id = 0;
 
@@ -173,7 +173,7 @@ static int restore_cluster(struct cli *cli, const Pb__KeptStateRequest *wish, st
 	if (info->in_cluster && check_is_paused_manager(cli, info, &cluster_id, err) != 0)
 		return err->code;
 	printf("Reading the cluster's state from %s\n", wish->target->repository);
-	if (kept_state_fetch(cli->client, cli_reporter(cli), wish, &kept, err) != 0)
+	if (saved_state_fetch(cli->client, cli_reporter(cli), wish, &kept, err) != 0)
 		return err->code;
 	if (!info->in_cluster)
 		return init_create_cluster(cli, &kept.backup, err);

@@ -1,4 +1,4 @@
-/** What a command says about the entry that it has made (docs/protocols/history.md). */
+/** What a command says about the entry that it has made (docs/protocols/undo.md). */
 #pragma once
 
 #include "cli/client/client.h"

@@ -18,7 +18,7 @@ struct release {
 	char *apt_source;   /* the text of a swarm.sources, which hosts with apt use if it is set */
 	const char *method; /* the value of --method, or "" */
 	bool is_named;      /* by an option or by the environment */
-	/* kept_release_survey sets these two. */
+	/* installed_release_survey sets these two. */
 	char *cluster_version; /* the newest that a node runs, or NULL */
 	char **servers; /* the ssh:// URLs of the nodes that may keep releases, the likeliest first */
 	const char *server_ssh; /* replaces the saved --ssh of those servers, unless it is NULL */

@@ -5,7 +5,7 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "cli/client/context.h"
-#include "cli/ssh/kept_release.h"
+#include "cli/ssh/installed_release.h"
 #include "cli/ssh/scripts.h"
 #include "cli/tunnel/saved.h"
 
@@ -113,7 +113,7 @@ static int install_from_directory(const struct ssh *s, const struct release *r, 
 	sw_auto(sw_buf) struct sw_buf checksums = SW_BUF_INIT(MAX_REPORT_BYTES);
 	struct release_files files;
 	sw_autofree char *dir = NULL;
-	int rc = kept_release_provide(r, method, arch, &files, &dir, err);
+	int rc = installed_release_provide(r, method, arch, &files, &dir, err);
 
 	for (unsigned i = 0; rc == 0 && i < files.n_items; i++) {
 		sw_buf_addf(&checksums, "%s  %s\n", files.items[i].digest, files.items[i].name);
@@ -165,7 +165,7 @@ int remote_check_release(const struct ssh *s, const struct release *r, const cha
 	if (rc != 0)
 		return rc;
 	if (r->index != NULL)
-		return kept_release_provide(r, method.text, arch.text, &files, &dir, err);
+		return installed_release_provide(r, method.text, arch.text, &files, &dir, err);
 	if (release_index_has(hosted_index, r->version, arch.text))
 		return 0;
 	return sw_fail(err, SW_ENOTFOUND, "%s has no packages of %s for %s", r->location,

@@ -7,7 +7,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "manager/control/backup/awaited_releases.h"
-#include "manager/control/backup/kept.h"
+#include "manager/control/backup/saved_cluster.h"
 #include "manager/control/image/image_checker.h"
 #include "manager/control/preview/eraser.h"
 
@@ -19,7 +19,7 @@ static void control_on_store_change(void *arg, const struct store_change *change
 	ctl_writes_on_change(c, change->kind);
 	ctl_end_calls_to_failed_disk(c, change);
 	ctl_image_copies_on_change(c, change);
-	kept_saves_on_change(c->kept_saves, change);
+	cluster_saves_on_change(c->cluster_saves, change);
 	awaited_releases_on_change(c->awaited_releases, change);
 	image_checker_on_change(c->image_checker, change);
 	eraser_on_change(c->eraser, change);
@@ -44,7 +44,7 @@ struct control *control_new(const struct control_env *env)
 	ctl_logs_init(c);
 	ctl_image_copies_init(c);
 	login_trials_init(c);
-	c->kept_saves = kept_saves_new(c);
+	c->cluster_saves = cluster_saves_new(c);
 	c->awaited_releases = awaited_releases_new(c);
 	c->image_checker = image_checker_new(c);
 	c->eraser = eraser_new(c);
@@ -58,7 +58,7 @@ void control_set_is_leader(struct control *c, bool is_leader)
 {
 	if (c->refcount.closing)
 		return;
-	kept_saves_set_is_leader(c, is_leader);
+	cluster_saves_set_is_leader(c, is_leader);
 	awaited_releases_set_is_leader(c->awaited_releases, is_leader);
 	login_trials_set_is_leader(c, is_leader);
 	image_checker_set_is_leader(c->image_checker, is_leader);
@@ -76,7 +76,7 @@ static void control_on_closed(struct sw_refcount *refcount)
 	sw_strmap_fini(&c->registry_answers, free);
 	ordered_map_fini(&c->image_copies.pulls);
 	login_trials_fini(c);
-	kept_saves_free(c->kept_saves);
+	cluster_saves_free(c->cluster_saves);
 	awaited_releases_free(c->awaited_releases);
 	image_checker_free(c->image_checker);
 	eraser_free(c->eraser);
@@ -91,7 +91,7 @@ void control_close(struct control *c, void (*cb)(void *), void *arg)
 	store_unwatch(c->env.store, &c->store_watcher);
 	ctl_end_watch_streams(c, "the manager is stopping: start a new watch");
 	control_end_overview_streams(c);
-	kept_saves_close(c->kept_saves);
+	cluster_saves_close(c->cluster_saves);
 	awaited_releases_close(c->awaited_releases);
 	ctl_close_agent_channels(c);
 	ctl_volume_progress_fini(c);

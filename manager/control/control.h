@@ -86,6 +86,6 @@ extern const struct rpc_method control_project_methods[];
 /** The nodes' reports about volumes. */
 extern const struct rpc_method control_volume_methods[];
 /** The calls that read a release from a backup target. */
-extern const struct rpc_method control_kept_methods[];
+extern const struct rpc_method control_saved_methods[];
 /** The methods of the Images RPC service, which agents call. */
 extern const struct rpc_method control_image_methods[];

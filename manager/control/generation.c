@@ -6,8 +6,8 @@
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
-#include "manager/data/history.h"
 #include "manager/data/release_spec.h"
+#include "manager/data/undo_log.h"
 #include "manager/store/completion.h"
 #include "proto/condition/placeless.h"
 #include "proto/generation.h"
@@ -40,7 +40,8 @@ static void prune_generations(const struct store *s, struct store_tx *tx, uint64
 	it = (struct store_iter){0};
 	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack_id, &it)) != NULL;)
 		if (g->generation + GENERATIONS_KEPT <= newest_generation &&
-		    g->generation != last_good && !history_pins_generation(s, g->spec->name, g->id))
+		    g->generation != last_good &&
+		    !undo_log_pins_generation(s, g->spec->name, g->id))
 			store_tx_remove(tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 

@@ -43,7 +43,7 @@ struct control {
 	struct rpc_dialer agent_dialer;           /* shared by those channels */
 	struct image_copies image_copies;
 	struct login_trials login_trials;
-	struct kept_saves *kept_saves;
+	struct cluster_saves *cluster_saves;
 	struct awaited_releases *awaited_releases;
 	struct image_checker *image_checker;
 	struct eraser *eraser;
@@ -495,7 +495,7 @@ bool ctl_same_containers(const Pb__TaskSpec *a, const Pb__TaskSpec *b);
 typedef int ctl_build_tx_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err);
 ctl_build_tx_fn ctl_tx_for_stack_apply;
-ctl_build_tx_fn ctl_tx_for_kept_release; /* takes a request from release_make_request */
+ctl_build_tx_fn ctl_tx_for_saved_release; /* takes a request from release_make_request */
 ctl_build_tx_fn ctl_tx_for_stack_rollback;
 ctl_build_tx_fn ctl_tx_for_stack_remove;
 ctl_build_tx_fn ctl_tx_for_service_create;

@@ -26,7 +26,7 @@
 #include "proto/condition/task.h"
 #include "proto/container.h"
 #include "proto/container/restart_label.h"
-#include "proto/deploy/kept_rules.h"
+#include "proto/deploy/inherited_rules.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 
@@ -723,7 +723,7 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 		msg_free(&spec->base);
 		return rc;
 	}
-	kept_rules_apply_to_service(spec, old->spec, id_reply);
+	inherited_rules_apply_to_service(spec, old->spec, id_reply);
 	ctl_keep_anonymous_volumes(old->spec, spec);
 	ctl_undo_cosmetic_changes(old->spec, spec);
 	ctl_warn_about_own_ports(c->env.store, r->spec, &id_reply->warnings, &id_reply->n_warnings);

@@ -9,8 +9,8 @@
 #include "base/str.h"
 #include "manager/certs/requests.h"
 #include "manager/control/backup/deploy_backup.h"
-#include "manager/control/backup/kept.h"
 #include "manager/control/backup/releases.h"
+#include "manager/control/backup/saved_cluster.h"
 #include "manager/control/container/limited_socket.h"
 #include "manager/control/container/secret_variables.h"
 #include "manager/control/container/service_action.h"
@@ -35,9 +35,9 @@
 #include "manager/control/route/route_warnings.h"
 #include "manager/data/copies.h"
 #include "manager/data/deletions.h"
-#include "manager/data/history.h"
 #include "manager/data/migrations.h"
 #include "manager/data/project_review.h"
+#include "manager/data/undo_log.h"
 #include "manager/http/maintenance.h"
 #include "manager/volumes/carry/carry_plan.h"
 #include "manager/volumes/data/reunion.h"
@@ -277,7 +277,7 @@ static int take_awaited_release(struct deployment *d, struct sw_error *err)
 /* A project that was down has had no jobs at the switch of its restore, so its release's migrations are settled now. */
 static void follow_restored_data(const struct deployment *d)
 {
-	const Pb__DataChange *restore = history_find(d->store, d->spec->name, 0);
+	const Pb__DataChange *restore = undo_log_find(d->store, d->spec->name, 0);
 	const Pb__VolumeGroup *g = restore != NULL && restore->n_pieces > 0
 					   ? copies_find_group(d->tx, restore->pieces[0]->name)
 					   : NULL;
@@ -423,8 +423,8 @@ int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const Protobu
 		      (Pb__StackApplyReply *)reply, err);
 }
 
-int ctl_tx_for_kept_release(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			    ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_saved_release(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	return deploy(c, tx, (const Pb__StackApplyRequest *)m, /* is_release */ true,
 		      (Pb__StackApplyReply *)reply, err);
@@ -456,7 +456,7 @@ int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const Prot
 	if (r->undoes != 0)
 		release_return_to_entry(tx, stack->id, r->undoes, spec);
 	way_back_keep_protections(tx, spec, target->created_ms, result);
-	kept_note_rollback(c->env.store, target, result);
+	saved_cluster_note_rollback(c->env.store, target, result);
 	rc = apply_or_plan(c, tx,
 			   &(Pb__StackApplyRequest){.spec = spec,
 						    .commit = target->commit,

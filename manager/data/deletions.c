@@ -3,7 +3,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/store/events.h"
 #include "proto/data/held_data.h"
 #include "proto/data/volume_group.h"
@@ -119,8 +119,8 @@ void deletions_warn_of_missing(const struct store *s, const char *project, uint6
 {
 	sw_autostrv char **seen = NULL;
 
-	for (const Pb__DataChange *e = history_find(s, project, 0); e != NULL;
-	     e = e->number > 1 ? history_find(s, project, e->number - 1) : NULL) {
+	for (const Pb__DataChange *e = undo_log_find(s, project, 0); e != NULL;
+	     e = e->number > 1 ? undo_log_find(s, project, e->number - 1) : NULL) {
 		char *warning = e->number != except ? describe_missing(s, e, spec, seen) : NULL;
 
 		if (warning != NULL)

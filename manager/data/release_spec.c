@@ -6,7 +6,7 @@
 #include "base/portable.h"
 #include "base/str.h"
 #include "base/strmap.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "proto/msg.h"
 #include "proto/pki/project_key.h"
 
@@ -224,7 +224,7 @@ void release_return_to_entry(const struct store_tx *tx, uint64_t stack_id, uint6
 			     Pb__StackSpec *spec)
 {
 	const struct store *s = store_tx_get_store(tx);
-	const Pb__DataChange *entry = history_find(s, spec->name, number);
+	const Pb__DataChange *entry = undo_log_find(s, spec->name, number);
 
 	if (entry == NULL)
 		return;

@@ -1,6 +1,6 @@
 /**
  * The spec of a stack's release, with the contents of its secrets and configs, and the name that
- * follows from it (docs/protocols/kept-cluster.md). This module does no I/O.
+ * follows from it (docs/protocols/saved-cluster.md). This module does no I/O.
  */
 #pragma once
 

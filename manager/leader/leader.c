@@ -7,10 +7,10 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/data/history.h"
 #include "manager/data/left_behind.h"
 #include "manager/data/release_spec.h"
 #include "manager/data/returned_files.h"
+#include "manager/data/undo_log.h"
 #include "manager/http/lasting_guards.h"
 #include "manager/http/sites.h"
 #include "manager/leader/address_owners.h"
@@ -514,7 +514,7 @@ static bool make_decisions(struct leader *l, struct store_tx *tx)
 	groups_follow_placements(l->groups, tx);
 	previews_follow_pass(tx);
 	if (l->mono_ms >= l->history_due_ms) {
-		history_expire(tx);
+		undo_log_expire(tx);
 		l->history_due_ms = l->mono_ms + HISTORY_PERIOD_MS;
 	}
 	return more_work || l->has_backlog;

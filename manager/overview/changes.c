@@ -1,9 +1,9 @@
 /* Names the restores, undos and promotions that are under way or have failed, since their commands may have ended. */
 #include "base/mem.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/overview/survey.h"
-#include "manager/volumes/undo/history_view.h"
 #include "manager/volumes/undo/one_change.h"
+#include "manager/volumes/undo/undo_view.h"
 #include "proto/condition/texts.h"
 #include "proto/data/volume_group.h"
 
@@ -28,7 +28,7 @@ static void add_change(struct survey *sv, const Pb__VolumeGroup *g)
 static bool has_moved_on(const struct store *s, const char *project, int64_t since_ms)
 {
 	const struct store_object *stack = store_find_by_name(s, PB__KIND__KIND_STACK, project);
-	const Pb__DataChange *last = history_find(s, project, 0);
+	const Pb__DataChange *last = undo_log_find(s, project, 0);
 
 	return stack == NULL || stack->updated_ms > since_ms ||
 	       (last != NULL && last->created_ms > since_ms) ||
@@ -44,8 +44,8 @@ static void check_failure(struct survey *sv, const Pb__VolumeGroup *g)
 		return;
 	sw_autofree char *what = one_change_describe(g);
 	const Pb__DataChange *entry =
-		op->undoes != 0 ? history_find(sv->store, op->project, op->undoes) : NULL;
-	char *retry = entry != NULL ? history_view_advise_undo(sv->store, entry) : NULL;
+		op->undoes != 0 ? undo_log_find(sv->store, op->project, op->undoes) : NULL;
+	char *retry = entry != NULL ? undo_view_advise_undo(sv->store, entry) : NULL;
 	Pb__Problem *p = problem_new(&problem_rows[PROBLEM_DATA_CHANGE_FAILED],
 				     &(struct problem_words){.project = op->project});
 

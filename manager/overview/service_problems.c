@@ -2,12 +2,12 @@
 #include "base/escape.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/http/logins.h"
 #include "manager/http/open_ports.h"
 #include "manager/overview/internal.h"
 #include "manager/store/completion.h"
-#include "manager/volumes/undo/history_view.h"
+#include "manager/volumes/undo/undo_view.h"
 #include "proto/condition/task.h"
 #include "proto/condition/texts.h"
 #include "proto/data/volume_group.h"
@@ -256,7 +256,7 @@ static const Pb__DataChange *find_recent_change(const struct survey *sv, const P
 {
 	const Pb__Stack *stack = store_stack(sv->store, s->stack_id);
 	const Pb__DataChange *change =
-		stack != NULL ? history_find_last_of_release(sv->store, stack) : NULL;
+		stack != NULL ? undo_log_find_last_of_release(sv->store, stack) : NULL;
 
 	if (change == NULL || sv->context->now_ms - change->created_ms > RECENT_CHANGE_MS)
 		return NULL;
@@ -295,10 +295,10 @@ static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__
 	/* After several failed deploys, the last one's backup has what the first has damaged. */
 	struct store_tx *view = store_tx_new(sv->store, 0);
 	const Pb__DataChange *change =
-		(last->n_backups > 0 ? history_find_first_bad(view, last) : NULL) ?: last;
+		(last->n_backups > 0 ? undo_log_find_first_bad(view, last) : NULL) ?: last;
 
 	store_tx_free(view);
-	char *command = history_view_advise_undo(sv->store, change);
+	char *command = undo_view_advise_undo(sv->store, change);
 
 	if (command == NULL)
 		return;
@@ -313,7 +313,7 @@ static void offer_undo(const struct survey *sv, Pb__Problem *problem, const Pb__
 	sw_autofree char *label = sw_asprintf(
 		"To return %s to its data%s from before %s, and set later writes aside",
 		change->project, change->new_generation_id != 0 ? " and its release" : "",
-		history_describe_kind(change->kind));
+		undo_log_describe_kind(change->kind));
 
 	problem_add_choice(problem, label, command);
 }
@@ -356,7 +356,7 @@ static void offer_release_of_backup(const struct survey *sv, Pb__Problem *proble
 				    const Pb__DataChange *restore)
 {
 	const Pb__DataChange *deploy = find_deploy_of_backup(sv->store, restore);
-	char *command = deploy != NULL ? history_view_advise_undo(sv->store, deploy) : NULL;
+	char *command = deploy != NULL ? undo_view_advise_undo(sv->store, deploy) : NULL;
 
 	if (command != NULL)
 		problem_add_choice(
@@ -642,7 +642,7 @@ void survey_services(struct survey *sv)
 /* ---- ports ---- */
 
 /* The ports of one service that programs on the hosts have kept. */
-struct kept_ports {
+struct held_ports {
 	Pb__Problem *problem;
 	size_t n;
 };
@@ -650,10 +650,10 @@ struct kept_ports {
 static void note_kept_port(struct ordered_map *by_service, const Pb__Service *s,
 			   const Pb__KeptPort *port, const char *node_name)
 {
-	struct kept_ports *kept = ordered_map_get(by_service, ordered_map_id_key(s->id));
+	struct held_ports *kept = ordered_map_get(by_service, ordered_map_id_key(s->id));
 
 	if (kept == NULL) {
-		kept = sw_new(struct kept_ports);
+		kept = sw_new(struct held_ports);
 		kept->problem = new_problem(PROBLEM_PORT_KEPT, s);
 		ordered_map_set(by_service, ordered_map_id_key(s->id), kept);
 	}
@@ -684,7 +684,7 @@ void survey_kept_ports(struct survey *sv)
 	}
 	struct ordered_map_iter it = ordered_map_begin(&by_service);
 
-	for (struct kept_ports *kept; (kept = ordered_map_next(&it)) != NULL; free(kept)) {
+	for (struct held_ports *kept; (kept = ordered_map_next(&it)) != NULL; free(kept)) {
 		if (kept->n > PROBLEM_NAMES_MAX)
 			problem_add_detail(kept->problem, "And %zu more.",
 					   kept->n - PROBLEM_NAMES_MAX);

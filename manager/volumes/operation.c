@@ -209,12 +209,12 @@ static const char *action_of(const Pb__VolumeGroup *g)
 	return g->operation->is_adoption ? "adopt" : "promote";
 }
 
-struct history_change operation_describe_change(const Pb__VolumeGroup *g)
+struct undo_log_change operation_describe_change(const Pb__VolumeGroup *g)
 {
 	const Pb__GroupOperation *op = g->operation;
-	struct history_change change = {op->project, PB__DATA_CHANGE_KIND__CHANGE_PROMOTE,
-					op->id,      op->actor,
-					op->undoes,  op->copy_of};
+	struct undo_log_change change = {op->project, PB__DATA_CHANGE_KIND__CHANGE_PROMOTE,
+					 op->id,      op->actor,
+					 op->undoes,  op->copy_of};
 
 	if (op->undoes != 0)
 		change.kind = PB__DATA_CHANGE_KIND__CHANGE_UNDO;
@@ -230,7 +230,7 @@ static void record_in_history(struct group_view *v)
 {
 	const Pb__VolumeGroup *g = v->g;
 	const Pb__GroupOperation *op = g->operation;
-	const struct history_change change = operation_describe_change(g);
+	const struct undo_log_change change = operation_describe_change(g);
 
 	if (g->state == PB__GROUP_STATE__GROUP_CLOSING || op->is_takeover)
 		return;
@@ -433,7 +433,7 @@ static void finish_move(struct group_view *v)
 }
 
 /* Kept data and a project's backup come with a list. A joint operation does this for all its groups at once. */
-static void follow_migrations(const struct group_view *v, struct history_change change)
+static void follow_migrations(const struct group_view *v, struct undo_log_change change)
 {
 	const Pb__VolumeGroup *g = v->g;
 
@@ -445,7 +445,7 @@ static void follow_migrations(const struct group_view *v, struct history_change 
 
 		if (stack == NULL)
 			continue;
-		migrations_follow_group(v->tx, stack, history_need_entry(v->tx, &change),
+		migrations_follow_group(v->tx, stack, undo_log_need_entry(v->tx, &change),
 					g->operation->migrated);
 		return;
 	}
@@ -454,7 +454,7 @@ static void follow_migrations(const struct group_view *v, struct history_change 
 static void switch_to_other_data(struct group_view *v)
 {
 	/* The kind of change is read from the group's state, which the switch resets. */
-	const struct history_change change = operation_describe_change(v->g);
+	const struct undo_log_change change = operation_describe_change(v->g);
 
 	operation_switch_primary(v);
 	follow_migrations(v, change);

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/zone.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/members.h"
 
 /** An old copy, or the mirror that a single backup needed, is deleted after this long. */
@@ -36,7 +36,7 @@ void operation_give_up(struct group_view *v, const char *reason);
 /** Ends the operation by making its target the primary. */
 void operation_switch_primary(struct group_view *v);
 /** Says what the operation is to the history. The result points into `g`. */
-struct history_change operation_describe_change(const Pb__VolumeGroup *g);
+struct undo_log_change operation_describe_change(const Pb__VolumeGroup *g);
 /** Takes the place of operation_reconcile during the restore, promotion or undo of a project. */
 void joint_restore_reconcile(struct group_view *v);
 /** Follows the policy: schedules backups, and chooses and drops mirrors. */

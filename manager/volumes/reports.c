@@ -2,7 +2,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/backup/project_backup.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/reconcile.h"
@@ -35,7 +35,7 @@ static void record_kept(struct store_tx *tx, const Pb__VolumeGroup *g, const Pb_
 
 		if (m == NULL)
 			continue;
-		history_note_kept(tx, r->node_id, m, r->kept[i]);
+		undo_log_note_kept(tx, r->node_id, m, r->kept[i]);
 		copies_record_unused(tx, r->kept[i], r->node_id);
 		row_add_event(tx, g, "keep", "%s keeps the replaced data as %s",
 			      row_node_name(store_tx_get_store(tx), r->node_id), shown);

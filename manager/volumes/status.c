@@ -12,7 +12,7 @@
 #include "manager/volumes/carry/mounters.h"
 #include "manager/volumes/standby/project_standby.h"
 #include "manager/volumes/standby/sync_status.h"
-#include "proto/backup/kept_schedule.h"
+#include "proto/backup/save_schedule.h"
 #include "proto/condition/sentences.h"
 #include "proto/condition/task.h"
 #include "proto/data/held_data.h"
@@ -310,13 +310,13 @@ static void check_target(const struct alert_search *a, const Pb__BackupTarget *t
 static void check_kept_state(const struct alert_search *a, const Pb__BackupTarget *target)
 {
 	static const enum problem_id ids[] = {
-		[KEPT_SAVE_FAILED] = PROBLEM_KEPT_STATE_FAILED,
-		[KEPT_SAVE_LATE] = PROBLEM_KEPT_STATE_LATE,
-		[KEPT_SAVE_INCOMPLETE] = PROBLEM_KEPT_RELEASE_INCOMPLETE,
+		[SAVE_FAILED] = PROBLEM_KEPT_STATE_FAILED,
+		[SAVE_LATE] = PROBLEM_KEPT_STATE_LATE,
+		[SAVE_INCOMPLETE] = PROBLEM_KEPT_RELEASE_INCOMPLETE,
 	};
-	struct kept_problem problem = kept_find_problem(store_cluster(a->store), target, a->now_ms);
+	struct save_problem problem = save_find_problem(store_cluster(a->store), target, a->now_ms);
 
-	if (problem.kind != KEPT_SAVE_FINE)
+	if (problem.kind != SAVE_FINE)
 		a->fn(a->arg, &(struct volume_alert){ids[problem.kind],
 						     {.target = target->spec->name},
 						     .detail = problem.detail,

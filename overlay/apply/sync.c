@@ -69,7 +69,7 @@ void sync_batch_free(struct sync_batch *batch)
 	free(batch->gate.flow_filters);
 	free(batch->ingress_ports);
 	free(batch->node_addresses);
-	sync_kept_fini(&batch->kept);
+	sync_held_ports_fini(&batch->kept);
 	free(batch->networks);
 	free(batch->sandboxes);
 	free(batch->removals);

@@ -18,7 +18,7 @@
  */
 #pragma once
 
-#include "overlay/apply/sync_kept.h"
+#include "overlay/apply/sync_held_ports.h"
 #include "overlay/gate/nat.h"
 #include "overlay/kernel/wireguard.h"
 #include "overlay/model/lb.h"
@@ -112,7 +112,7 @@ struct sync_proxy_ports {
 struct sync_batch {
 	struct host_net_config host; /* the batch owns host.peers */
 	struct sync_gate_update gate;
-	struct sync_kept kept;
+	struct sync_held_ports kept;
 	struct sync_proxy_ports proxy_ports;
 	struct sync_wireguard wireguard;
 	struct ingress_port *ingress_ports; /* ports published on every node; owned */

@@ -111,7 +111,7 @@ struct sync_context {
 	char *nat_port_commands;   /* the commands that added ports and subnets */
 	char *nat_listing;         /* the tables as nftables listed them afterward */
 	bool can_skip_udp_cleanup; /* the loaded NAT rules publish no UDP ports */
-	struct sync_kept_state kept;
+	struct sync_held_ports_state kept;
 };
 
 int sync_context_init(struct sync_context *ctx, struct sw_error *err) SW_MUST_CHECK;

@@ -111,7 +111,7 @@ int apply_nat(struct sync_context *ctx, struct sync_batch *batch, struct sw_erro
 {
 	sw_auto(sw_buf) struct sw_buf base_commands = SW_BUF_INIT(COMMANDS_SIZE_MAX),
 				      port_commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
-	int rc = sync_kept_run(&ctx->kept, batch, err);
+	int rc = sync_held_ports_run(&ctx->kept, batch, err);
 	size_t n_kept = 0;
 
 	if (rc != 0)
@@ -152,6 +152,6 @@ int tear_down_nat(struct sync_context *ctx, const struct sync_batch *batch, stru
 
 void sync_context_fini_nat(struct sync_context *ctx)
 {
-	sync_kept_state_fini(&ctx->kept);
+	sync_held_ports_state_fini(&ctx->kept);
 	clear_nat_cache(ctx);
 }

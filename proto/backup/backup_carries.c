@@ -32,7 +32,7 @@ static bool is_own(const Pb__ResticRequest *request, const Pb__BackupSnapshot *s
 	return *request->member == 0 || snapshot_has(s, request->member);
 }
 
-void carries_gather(const Pb__ResticRequest *request, const struct backup_history *h,
+void carries_gather(const Pb__ResticRequest *request, const struct backup_order *h,
 		    struct carries *ret)
 {
 	*ret = (struct carries){0};
@@ -193,7 +193,7 @@ static bool has_returned_to_its_name(const struct carries *c)
 	return false;
 }
 
-void carries_rename_snapshots(const Pb__ResticRequest *request, struct backup_history *h)
+void carries_rename_snapshots(const Pb__ResticRequest *request, struct backup_order *h)
 {
 	struct renamer r = {request};
 	bool is_project = *request->project != 0;

@@ -126,7 +126,7 @@ static void keep_in_series(struct candidate *c, size_t n, const struct retention
 /* ---- all series ---- */
 
 struct judge {
-	const struct backup_history *history;
+	const struct backup_order *history;
 	const struct retention_terms *terms;
 	struct candidate
 		*candidates; /* sorted by name, by series, and then with the last made first */
@@ -364,7 +364,7 @@ static void judge_history(struct judge *j)
 	}
 }
 
-char **backup_list_expired(const struct backup_history *h, const struct retention_terms *terms)
+char **backup_list_expired(const struct backup_order *h, const struct retention_terms *terms)
 {
 	sw_auto(judge) struct judge j = {h, terms};
 	size_t n_ids = 0;

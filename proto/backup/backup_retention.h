@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "proto/backup/backup_history.h"
+#include "proto/backup/backup_order.h"
 
 /** A policy without any number keeps these, and all backups of the last day. */
 enum { USUAL_KEEP_DAILY = 7, USUAL_KEEP_WEEKLY = 4, USUAL_KEEP_MONTHLY = 6 };
@@ -23,7 +23,7 @@ struct retention_terms {
  * sorted, and has all snapshots of the volumes that the terms name. The last snapshot of each series
  * stays, and so do its last one without a failed command, and every one that is pinned or was made by hand.
  */
-char **backup_list_expired(const struct backup_history *h, const struct retention_terms *terms);
+char **backup_list_expired(const struct backup_order *h, const struct retention_terms *terms);
 
 /** Returns the policy as that of the group's members, and of no project. The caller frees it. */
 Pb__Retention *backup_retention_of_group(const Pb__VolumeGroup *g, const Pb__BackupPolicy *policy);

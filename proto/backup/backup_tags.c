@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "proto/backup/backup_carries.h"
 #include "proto/backup/backup_command.h"
-#include "proto/backup/backup_history.h"
+#include "proto/backup/backup_order.h"
 #include "proto/backup/backup_snapshot.h"
 #include "proto/data/project_mount.h"
 #include "proto/data/volume_group.h"

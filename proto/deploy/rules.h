@@ -18,7 +18,7 @@ struct deploy_rules {
 
 	/* Only the managers ask for these. */
 	bool is_deployed_by_up; /* so advice names that command, and not `stack deploy` */
-	bool are_kept;          /* for a caller that can't choose rules (kept_rules.h) */
+	bool are_kept;          /* for a caller that can't choose rules (inherited_rules.h) */
 	bool updates_networks;  /* or refuses a change, where a stack's keeps the old definition */
 	bool labels_resources;  /* gives networks and volumes the labels that Compose would */
 	bool excludes_compose;  /* refuses a new stack while Compose has containers of its name */

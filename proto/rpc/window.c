@@ -6,10 +6,10 @@
  * streams are wide at a time, and each stays so until it ends. The others keep the usual window.
  */
 #include "proto/control.pb-c.h"
-#include "proto/kept.pb-c.h"
 #include "proto/local.pb-c.h"
 #include "proto/peer.pb-c.h"
 #include "proto/rpc/internal.h"
+#include "proto/saved_cluster.pb-c.h"
 #include "proto/volume.pb-c.h"
 
 #include <stdatomic.h>

@@ -3,9 +3,9 @@ add_executable(rt_driver rt_driver.c)
 target_link_libraries(rt_driver PRIVATE sw_flags sw_container sw_image sw_volume)
 add_dependencies(rt_driver swarm-shim)
 
-# kept_driver lets kept_cluster.sh read a state or a release from a backup target.
-add_executable(kept_driver kept_driver.c)
-target_link_libraries(kept_driver PRIVATE sw_flags sw_cli_backup)
+# saved_driver lets saved_cluster.sh read a state or a release from a backup target.
+add_executable(saved_driver saved_driver.c)
+target_link_libraries(saved_driver PRIVATE sw_flags sw_cli_backup)
 
 # upgrade.sh needs programs that pose as a later release. They are built from the normal sources, but with
 # SW_NEXT_RELEASE defined, which raises the version numbers in proto/format_version.c.

@@ -11,7 +11,7 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 	for page in "$repo_dir"/docs/operate/*.md; do
 		# The commands that move, copy and back up volumes need data to work on. The volume_*.sh tests run them.
 		# Likewise, troubleshooting.sh runs those that look at the past, adopt*.sh those that need Docker,
-		# risks.sh those about risks, project_backups.sh and kept_cluster.sh those that back up a project and a cluster,
+		# risks.sh those about risks, project_backups.sh and saved_cluster.sh those that back up a project and a cluster,
 		# lost_cluster.sh those that bring back a cluster, databases.sh those about a command before a backup, and
 		# maintenance.sh those of the maintenance page.
 		[[ $page =~ /(ports|volumes|troubleshooting|history|logs|moving|risks|backup|databases|maintenance).md$ ]] ||

@@ -1,7 +1,7 @@
 /* The entries that undo_sim.c takes back. No fault strikes while they are made. */
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
 #include "tests/lib/msg_text.h"
@@ -37,10 +37,10 @@ static void add_backup(Pb__DataChange *e)
 static int note_backup(struct control *c, struct store_tx *tx, const ProtobufCMessage *request,
 		       ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct history_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY,
-					      .actor = ""};
+	const struct undo_log_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY,
+					       .actor = ""};
 
-	add_backup(history_need_entry(tx, &change));
+	add_backup(undo_log_need_entry(tx, &change));
 	return ctl_tx_for_stack_apply(c, tx, request, reply, err);
 }
 
@@ -159,7 +159,7 @@ static void migrate_and_carry(struct before *b)
 	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
 
 	add_backup(store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE,
-				 history_find(sim.store, "shop", 1)->id));
+				 undo_log_find(sim.store, "shop", 1)->id));
 	REQUIRE(managers_commit(tx) == 0);
 	b->sources = SOURCES(ALL_BUT_QUEUE);
 	b->writes[DB] = w.snapshot.data[DB].write;

@@ -1,7 +1,7 @@
 /*
  * Undoes an entry of a project's history, and then that undo. Before each tick of both, a copy of the
  * process takes each fault of a node and of the leader. The client is gone for good once an undo has
- * begun. The store, the leader, the calls, the assigner and the nodes' plans are real. The invariants are in docs/protocols/history.md.
+ * begun. The store, the leader, the calls, the assigner and the nodes' plans are real. The invariants are in docs/protocols/undo.md.
  */
 #include "tests/sim/undo_sim.h"
 

@@ -8,11 +8,11 @@
 #include "base/str.h"
 #include "manager/audit/calls.h"
 #include "proto/adopt.pb-c.h"
-#include "proto/kept.pb-c.h"
 #include "proto/local.pb-c.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
 #include "proto/project.pb-c.h"
+#include "proto/saved_cluster.pb-c.h"
 #include "tests/lib/mock.h"
 #include "tests/lib/msg_text.h"
 

@@ -102,13 +102,13 @@ static const char *expire(const char *text, const char *policy_text, const char 
 		msg_text_read(&pb__stack_backups_reply__descriptor, text);
 	sw_automsg Pb__BackupPolicy *policy =
 		msg_text_read(&pb__backup_policy__descriptor, policy_text);
-	sw_auto(backup_history) struct backup_history h = {0};
+	sw_auto(backup_order) struct backup_order h = {0};
 	size_t len = 0;
 
 	for (size_t i = 0; i < list->n_snapshots; i++)
-		backup_history_add(&h, msg_clone(&list->snapshots[i]->base), (int64_t)i);
+		backup_order_add(&h, msg_clone(&list->snapshots[i]->base), (int64_t)i);
 	if (assumed != NULL)
-		backup_history_assume_series(&h, assumed, msg_text_parse_id("1"), 2000);
+		backup_order_assume_series(&h, assumed, msg_text_parse_id("1"), 2000);
 	Pb__Retention for_all = {.n_members = 3,
 				 .members = (char *[]){"db", "shop_db", "shop_files"},
 				 .policy = policy,
@@ -300,14 +300,14 @@ static const char *list_for_shop(const char *text)
 {
 	sw_automsg Pb__StackBackupsReply *list = read_list(text);
 	Pb__ResticRequest request = PB__RESTIC_REQUEST__INIT;
-	sw_auto(backup_history) struct backup_history h = {0};
+	sw_auto(backup_order) struct backup_order h = {0};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(sizeof said - 1);
 
 	request.project = "shop";
 	request.data = list->data;
 	request.n_data = list->n_data;
 	for (size_t i = 0; i < list->n_snapshots; i++)
-		backup_history_add(&h, msg_clone(&list->snapshots[i]->base), (int64_t)i);
+		backup_order_add(&h, msg_clone(&list->snapshots[i]->base), (int64_t)i);
 	carries_rename_snapshots(&request, &h);
 	for (size_t i = 0; i < h.n_entries; i++) {
 		const Pb__BackupSnapshot *s = h.entries[i].snapshot;

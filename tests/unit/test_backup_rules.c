@@ -61,7 +61,7 @@ struct repository {
 	size_t n;
 };
 
-static void add_to_history(struct backup_history *h, const struct repository *r, size_t i)
+static void add_to_history(struct backup_order *h, const struct repository *r, size_t i)
 {
 	Pb__BackupSnapshot *s = msg_new(&pb__backup_snapshot__descriptor);
 
@@ -70,17 +70,17 @@ static void add_to_history(struct backup_history *h, const struct repository *r,
 	s->is_scheduled = r->snapshots[i].is_scheduled;
 	msg_set_str(&s->host, r->snapshots[i].host);
 	msg_add_str(&s->members, &s->n_members, r->snapshots[i].volume);
-	backup_history_add(h, s, r->snapshots[i].rank);
+	backup_order_add(h, s, r->snapshots[i].rank);
 }
 
-static struct backup_history list(const struct repository *r)
+static struct backup_order list(const struct repository *r)
 {
-	struct backup_history h = {0};
+	struct backup_order h = {0};
 
 	for (size_t i = r->n; i-- > 0;)
 		if (!r->snapshots[i].is_gone)
 			add_to_history(&h, r, i);
-	backup_history_sort(&h);
+	backup_order_sort(&h);
 	return h;
 }
 
@@ -91,11 +91,11 @@ static void write_as_release_0_4(struct repository *r, int64_t time_ms)
 
 static void back_up(struct repository *r, struct snapshot s, const Pb__BackupPolicy *policy)
 {
-	sw_auto(backup_history) struct backup_history h = list(r);
+	sw_auto(backup_order) struct backup_order h = list(r);
 	sw_autostrv char **expired = NULL;
 	uint64_t i;
 
-	s.rank = backup_history_next_rank(&h, s.time_ms);
+	s.rank = backup_order_next_rank(&h, s.time_ms);
 	r->snapshots[r->n++] = s;
 	if (!s.is_scheduled || !sw_streq(s.host, "us"))
 		return;
@@ -121,7 +121,7 @@ static void run_schedule(struct repository *r, int64_t time_ms, const Pb__Backup
 static size_t pick(const struct repository *r, int64_t until_ms, const char *recorded_id,
 		   int64_t now_ms)
 {
-	sw_auto(backup_history) struct backup_history h = list(r);
+	sw_auto(backup_order) struct backup_order h = list(r);
 	sw_automsg Pb__VolumeBackupsReply *reply = msg_new(&pb__volume_backups_reply__descriptor);
 	const Pb__BackupSnapshot *picked = NULL;
 	struct sw_error err;

@@ -233,7 +233,7 @@ static void prune(void)
 	static struct backup_entry entries[BACKUPS_MAX];
 	static bool stays[BACKUPS_MAX];
 	sw_automsg Pb__ResticRequest *request = msg_new(&pb__restic_request__descriptor);
-	struct backup_history h = {entries};
+	struct backup_order h = {entries};
 
 	for (int who = 0; who <= PROJECT; who++)
 		add_retention(request, who);

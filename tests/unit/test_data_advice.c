@@ -2,7 +2,7 @@
 // with: lib/msg_text.c
 /* Tests the history of a project's data, and what Swarm advises once there are two sets of data. */
 #include "base/id.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/data/listing.h"
 #include "manager/volumes/requests.h"
 #include "proto/data/volume_group.h"
@@ -82,13 +82,13 @@ static void apply(struct store_tx *owned_tx)
 static void record_restore(const char *name)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
-	const struct history_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE,
-					      (uint64_t)w->now_ms, "ann"};
+	const struct undo_log_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE,
+					       (uint64_t)w->now_ms, "ann"};
 	Pb__ReplacedData piece = PB__REPLACED_DATA__INIT;
 
 	piece.name = (char *)name;
-	history_add(tx, &change, &piece);
-	history_add(tx, &change, &piece);
+	undo_log_add(tx, &change, &piece);
+	undo_log_add(tx, &change, &piece);
 	apply(tx);
 }
 
@@ -263,7 +263,7 @@ static void expire_after(int64_t days)
 	w->now_ms += days * DAY_MS;
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
-	history_expire(tx);
+	undo_log_expire(tx);
 	if (!store_tx_is_empty(tx))
 		commit(w, tx);
 	store_tx_free(tx);

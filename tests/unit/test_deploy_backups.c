@@ -4,7 +4,7 @@
 #include "base/str.h"
 #include "manager/control/data/stack_risks.h"
 #include "manager/data/copies.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/backup/retentions.h"
 #include "manager/volumes/backup/saved_points.h"
 #include "manager/volumes/members.h"
@@ -234,7 +234,7 @@ static void a_deploy_waits_for_its_backup_and_gets_an_entry(void **state)
 	assert_true(is_held(SHOP(2) KEY));
 	end_run(0, "");
 	assert_false(is_held(SHOP(2) KEY));
-	const Pb__DataChange *e = history_find(w->store, "shop", 1);
+	const Pb__DataChange *e = undo_log_find(w->store, "shop", 1);
 	const Pb__StackGeneration *made = (const Pb__StackGeneration *)store_get(
 		w->store, PB__KIND__KIND_STACK_GENERATION, e->new_generation_id);
 
@@ -248,7 +248,7 @@ static void a_deploy_waits_for_its_backup_and_gets_an_entry(void **state)
 	/* The reply may have been lost. */
 	assert_false(is_held(SHOP(2) KEY));
 	assert_int_equal(reply->data_change->number, 1);
-	assert_null(history_find(w->store, "shop", 2));
+	assert_null(undo_log_find(w->store, "shop", 2));
 }
 
 static void only_another_task_spec_beside_data_takes_one(void **state)
@@ -261,12 +261,12 @@ static void only_another_task_spec_beside_data_takes_one(void **state)
 	assert_true(is_held(SHOP(1) SERVICE("shop_new", 1, "image: \"web:1\"") KEY));
 	assert_true(is_held(DB FILES SERVICE("shop_web", 1, "image: \"web:1\" env: \"A=1\"") KEY));
 	assert_false(is_held_with(SHOP(2) KEY, NEW_CLIENT "skips_backup: true"));
-	assert_int_equal(send_deploy(ctl_tx_for_kept_release, "", SHOP(3) KEY, NULL), 0);
+	assert_int_equal(send_deploy(ctl_tx_for_saved_release, "", SHOP(3) KEY, NULL), 0);
 	assert_true(reply->changed);
 	roll_back(2);
 	assert_true(reply->changed);
 	assert_false(is_held(DB FILES KEY));
-	assert_null(history_find(w->store, "shop", 0));
+	assert_null(undo_log_find(w->store, "shop", 0));
 }
 
 static void the_key_counts_in_either_spec(void **state)
@@ -415,7 +415,7 @@ static void going_back_keeps_the_key_and_names_the_entry(void **state)
 	assert_mentions(reply->notes, reply->n_notes, "run: swarmctl stack undo shop d1");
 	assert_mentions(reply->notes, reply->n_notes, "\"before: deploy\" of x-swarm-backup stays");
 	assert_true(has_key());
-	assert_int_equal(send_deploy(ctl_tx_for_kept_release, "", SHOP(4) POLICY("far", ""), NULL),
+	assert_int_equal(send_deploy(ctl_tx_for_saved_release, "", SHOP(4) POLICY("far", ""), NULL),
 			 0);
 	assert_true(has_key());
 }
@@ -471,7 +471,7 @@ static void so_does_a_change_to_a_secret(void **state)
 static void assert_only_first_two_expire(Pb__Retention *const *retentions, size_t n)
 {
 	const int64_t day_ms = 24 * 3600 * 1000;
-	sw_auto(backup_history) struct backup_history h = {0};
+	sw_auto(backup_order) struct backup_order h = {0};
 	Pb__BackupPolicy policy = PB__BACKUP_POLICY__INIT;
 	Pb__Retention own = {.n_members = 1, .members = (char *[]){"old"}, .policy = &policy};
 	sw_autofree Pb__Retention **all = sw_new_n(Pb__Retention *, n + 1);
@@ -488,7 +488,7 @@ static void assert_only_first_two_expire(Pb__Retention *const *retentions, size_
 		s->is_scheduled = !s->is_extra;
 		msg_set_str(&s->host, "us");
 		msg_add_str(&s->members, &s->n_members, "old");
-		backup_history_add(&h, s, s->time_ms);
+		backup_order_add(&h, s, s->time_ms);
 	}
 	sw_autostrv char **expired =
 		backup_list_expired(&h, &(struct retention_terms){"us", all, n + 1, 42 * day_ms});

@@ -94,7 +94,7 @@ const char *net_setup_error(const struct host_networking *net)
 	return "";
 }
 
-void net_describe_kept_ports(const struct host_networking *net, Pb__NodeDescription *d)
+void net_describe_held_ports(const struct host_networking *net, Pb__NodeDescription *d)
 {
 	(void)net;
 	(void)d;

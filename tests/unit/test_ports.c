@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "overlay/apply/host_settings.h"
 #include "overlay/apply/nat_flows.h"
-#include "overlay/gate/kept.h"
+#include "overlay/gate/held_ports.h"
 #include "proto/msg.h"
 #include "proto/network/ports.h"
 
@@ -96,28 +96,28 @@ static void a_claim_lasts_as_long_as_its_port_is_published(void **state)
 					   .service_id = 7};
 	struct host_listener sshd = {.port = 22, .binding.any_address = true, .program = "sshd"};
 	struct host_listener latecomer = {.port = 23, .binding.any_address = true}, active;
-	sw_auto(kept_ports) struct kept_ports before = {0}, k = {0};
+	sw_auto(held_ports) struct held_ports before = {0}, k = {0};
 	sw_autofree uint8_t *saved = NULL;
 	size_t size;
 
 	(void)state;
-	kept_set_ports(&before, &range, 1, true);
-	assert_true(kept_may_claim(&before, &sshd));
-	kept_add_claim(&before, &sshd);
-	kept_settle(&before);
-	size = kept_pack(&before, &saved);
-	assert_false(kept_unpack(&k, saved, size - 1));
-	assert_true(kept_unpack(&k, saved, size));
-	kept_set_ports(&k, NULL, 0, false); /* after a reboot, until a manager answers */
-	kept_set_ports(&k, &range, 1, true);
-	assert_false(kept_may_claim(&k, &latecomer));
-	assert_int_equal(kept_select(&k, &latecomer, 1, &active), 0);
-	assert_int_equal(kept_select(&k, &sshd, 1, &active), 1);
+	held_ports_set(&before, &range, 1, true);
+	assert_true(held_ports_may_claim(&before, &sshd));
+	held_ports_add_claim(&before, &sshd);
+	held_ports_settle(&before);
+	size = held_ports_pack(&before, &saved);
+	assert_false(held_ports_unpack(&k, saved, size - 1));
+	assert_true(held_ports_unpack(&k, saved, size));
+	held_ports_set(&k, NULL, 0, false); /* after a reboot, until a manager answers */
+	held_ports_set(&k, &range, 1, true);
+	assert_false(held_ports_may_claim(&k, &latecomer));
+	assert_int_equal(held_ports_select(&k, &latecomer, 1, &active), 0);
+	assert_int_equal(held_ports_select(&k, &sshd, 1, &active), 1);
 	assert_int_equal(active.service_id, 7);
-	kept_set_ports(&k, NULL, 0, true);
-	kept_set_ports(&k, &range, 1, true);
+	held_ports_set(&k, NULL, 0, true);
+	held_ports_set(&k, &range, 1, true);
 	assert_int_equal(k.n_claims, 0);
-	assert_true(kept_may_claim(&k, &latecomer));
+	assert_true(held_ports_may_claim(&k, &latecomer));
 }
 
 static void a_udp_flow_follows_its_range_lane_and_listener(void **state)

@@ -11,7 +11,7 @@
 #include "base/str.h"
 #include "manager/control/explain.h"
 #include "manager/data/copies.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/leader/migrate.h"
 #include "manager/overview/alerts.h"
 #include "manager/overview/image_check.h"
@@ -870,8 +870,8 @@ static void a_failed_carry_spares_a_service_that_works_on_its_data(void **state)
 	apply("STACK shop generation: 2; STACK_GENERATION f stack_id: shop generation: 1 spec { };"
 	      "STACK_GENERATION g stack_id: shop generation: 2 spec { }");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-	Pb__DataChange *e = history_need_entry(
-		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_CARRY, 0, "ci"});
+	Pb__DataChange *e = undo_log_need_entry(
+		tx, &(struct undo_log_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_CARRY, 0, "ci"});
 
 	e->new_generation_id = e->generation_id;
 	msg_add(&e->pieces, &e->n_pieces,
@@ -935,9 +935,9 @@ static void a_service_that_fails_after_a_restore_is_offered_its_earlier_files(vo
 	sw_automsg Pb__ReplacedData *piece = msg_text_read(
 		&pb__replaced_data__descriptor, "name: shop_a node_id: n1 kept: \"shop_a.kept-2\"");
 
-	history_add(
+	undo_log_add(
 		tx,
-		&(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE, 1, "ann"},
+		&(struct undo_log_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE, 1, "ann"},
 		piece);
 	commit(w, tx);
 	store_tx_free(tx);
@@ -960,8 +960,9 @@ static void a_deploy_with_a_backup_is_offered_its_undo_only_while_that_can_work(
 	apply("STACK shop generation: 2; STACK_GENERATION f stack_id: shop generation: 1 spec { };"
 	      "STACK_GENERATION g stack_id: shop generation: 2 spec { }");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-	Pb__DataChange *e = history_need_entry(
-		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
+	Pb__DataChange *e = undo_log_need_entry(
+		tx,
+		&(struct undo_log_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
 
 	msg_add(&e->backups, &e->n_backups,
 		msg_text_read(&pb__saved_point__descriptor, "target: far_away"));
@@ -993,8 +994,9 @@ static void a_release_that_crashes_later_is_offered_its_rollback_first(void **st
 	      "STACK_GENERATION g stack_id: shop generation: 2 spec { }; BACKUP_TARGET far spec { "
 	      "name: far_away }");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-	Pb__DataChange *e = history_need_entry(
-		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
+	Pb__DataChange *e = undo_log_need_entry(
+		tx,
+		&(struct undo_log_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
 
 	msg_add(&e->backups, &e->n_backups,
 		msg_text_read(&pb__saved_point__descriptor, "target: far_away"));
@@ -1062,17 +1064,18 @@ static void the_backup_from_before_a_deploy_is_offered_its_own_release(void **st
 	apply("STACK shop generation: 1; STACK_GENERATION g stack_id: shop generation: 1 spec { };"
 	      "BACKUP_TARGET far spec { name: far_away }");
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
-	Pb__DataChange *e = history_need_entry(
-		tx, &(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
+	Pb__DataChange *e = undo_log_need_entry(
+		tx,
+		&(struct undo_log_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_DEPLOY, 0, "ci"});
 	sw_automsg Pb__ReplacedData *piece =
 		msg_text_read(&pb__replaced_data__descriptor, "name: shop_a node_id: 77");
 
 	e->new_generation_id = 5;
 	msg_add(&e->backups, &e->n_backups,
 		msg_text_read(&pb__saved_point__descriptor, "target: far_away snapshot: \"cd29\""));
-	history_add(
+	undo_log_add(
 		tx,
-		&(struct history_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE, 1, "ann"},
+		&(struct undo_log_change){"shop", PB__DATA_CHANGE_KIND__CHANGE_RESTORE, 1, "ann"},
 		piece);
 	commit(w, tx);
 	store_tx_free(tx);

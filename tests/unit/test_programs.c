@@ -1,9 +1,9 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests that a program's services, and its secrets, succeed or return together. */
-#include "manager/data/history.h"
 #include "manager/data/migrations.h"
 #include "manager/data/release_spec.h"
+#include "manager/data/undo_log.h"
 #include "manager/overview/overview.h"
 #include "proto/service_state.h"
 #include "tests/unit/data_fixture.h"
@@ -362,17 +362,17 @@ static void status_offers_a_rollback_while_a_failed_release_runs(void **state)
 /* Does what the switch of a restore does, whose backup is from before the first migration. */
 static void replace_only(const char *volume, Pb__DataChangeKind kind)
 {
-	const struct history_change change = {"shop", kind, 1, ""};
+	const struct undo_log_change change = {"shop", kind, 1, ""};
 	const Pb__MigrationList none = PB__MIGRATION_LIST__INIT;
 	Pb__ReplacedData piece = PB__REPLACED_DATA__INIT;
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 
 	piece.name = (char *)volume;
-	history_add(tx, &change, &piece);
+	undo_log_add(tx, &change, &piece);
 	if (kind == PB__DATA_CHANGE_KIND__CHANGE_ADOPT)
-		migrations_follow_group(tx, shop(), history_need_entry(tx, &change), &none);
+		migrations_follow_group(tx, shop(), undo_log_need_entry(tx, &change), &none);
 	else
-		migrations_follow_data(tx, shop(), history_need_entry(tx, &change), &none);
+		migrations_follow_data(tx, shop(), undo_log_need_entry(tx, &change), &none);
 	commit(w, tx);
 	store_tx_free(tx);
 }

@@ -137,7 +137,7 @@ static void deploy_release(Pb__KeptRelease *release)
 	struct sw_error err;
 
 	assert_int_equal(release_make_request(world->store, "s", release, &request, &err), 0);
-	apply(ctl_tx_for_kept_release, request);
+	apply(ctl_tx_for_saved_release, request);
 }
 
 static void only_later_services_are_removed(void **state)

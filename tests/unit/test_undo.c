@@ -4,11 +4,11 @@
 #include "base/str.h"
 #include "manager/control/operator/scoped_writes.h"
 #include "manager/data/copies.h"
-#include "manager/data/history.h"
 #include "manager/data/migrations.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/backup/project_data.h"
 #include "manager/volumes/requests.h"
-#include "manager/volumes/undo/history_view.h"
+#include "manager/volumes/undo/undo_view.h"
 #include "proto/container.h"
 #include "proto/data/held_data.h"
 #include "proto/data/volume_group.h"
@@ -113,7 +113,7 @@ static void list_inventory(const char *name, const char *suffix, uint64_t lineag
 
 static const Pb__ReplacedData *piece(void)
 {
-	return history_find(w->store, "shop", 1)->pieces[0];
+	return undo_log_find(w->store, "shop", 1)->pieces[0];
 }
 
 static void report(const char *text)
@@ -203,7 +203,7 @@ static void expect_refusal(uint64_t key, const char *phrase)
 static void expect_advice(const char *expected)
 {
 	sw_autofree char *advice =
-		history_view_advise_undo(w->store, history_find(w->store, "shop", 1));
+		undo_view_advise_undo(w->store, undo_log_find(w->store, "shop", 1));
 
 	assert_string_equal(advice ?: "", expected);
 }
@@ -295,7 +295,7 @@ static void test_adopted_data_returns_with_its_migrations(void **state)
 	assert_true(service_is_owed(find_service(w, "shop_migrate")));
 
 	report("is_settled: true kept: \"" ROWS ".kept-2\"");
-	const Pb__ReplacedData *migrated = history_find(w->store, "shop", 2)->pieces[0];
+	const Pb__ReplacedData *migrated = undo_log_find(w->store, "shop", 2)->pieces[0];
 	list_inventory(ROWS ".kept-2", ".kept-2", migrated->lineage, migrated->epoch);
 	settle_tasks();
 	adopt(ROWS ".kept-2");
@@ -351,7 +351,7 @@ static void test_undone_data_returns_to_its_series(void **state)
 	begin_undo();
 	settle_tasks();
 	let_time_pass(200);
-	assert_int_equal(history_find(w->store, "shop", 0)->undoes, 1);
+	assert_int_equal(undo_log_find(w->store, "shop", 0)->undoes, 1);
 	assert_int_equal(member_series(group()->members[0]), piece()->series);
 }
 
@@ -494,10 +494,10 @@ static void test_a_running_command_is_ended_before_the_switch(void **state)
 	finish(tx);
 	let_time_pass(200);
 	assert_true(store_service(w->store, id)->removing);
-	assert_int_equal(history_find(w->store, "shop", 0)->number, 1);
+	assert_int_equal(undo_log_find(w->store, "shop", 0)->number, 1);
 	settle_tasks();
 	let_time_pass(200);
-	assert_int_equal(history_find(w->store, "shop", 0)->undoes, 1);
+	assert_int_equal(undo_log_find(w->store, "shop", 0)->undoes, 1);
 }
 
 static void test_a_projects_former_name_is_no_neighbor(void **state)
@@ -520,7 +520,7 @@ static void plan_beside_backup(const char *path)
 #define ID "0000000000000000000000000000000000000000000000000000000000000000"
 	struct store_tx *tx = begin();
 	Pb__DataChange *e = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE,
-					  history_find(w->store, "shop", 1)->id);
+					  undo_log_find(w->store, "shop", 1)->id);
 	sw_automsg Pb__StackUndoRequest *r = msg_text_read(
 		&pb__stack_undo_request__descriptor,
 		"stack: \"shop\" number: 1 sources { members: \"shop_files\" snapshot { target: "
@@ -581,7 +581,7 @@ static void pretend_project_was_down(void)
 {
 	struct store_tx *tx = begin();
 	Pb__DataChange *e = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE,
-					  history_find(w->store, "shop", 1)->id);
+					  undo_log_find(w->store, "shop", 1)->id);
 
 	e->generation_id = 0;
 	msg_set_str(&e->release, "");
@@ -671,14 +671,14 @@ static void test_data_of_a_removed_node_keeps_nothing_from_returning(void **stat
 	(void)state;
 	report_kept();
 	struct store_tx *tx = begin();
-	const struct history_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_ADOPT,
-					      group()->operation->id, ""};
+	const struct undo_log_change change = {"shop", PB__DATA_CHANGE_KIND__CHANGE_ADOPT,
+					       group()->operation->id, ""};
 	sw_automsg Pb__GroupMember *lost =
 		msg_text_read(&pb__group_member__descriptor, "name: shop_lost lineage: 5");
 
 	project_record_replacement(tx, change, lost, /* node_id */ 9, /* next_epoch */ 2);
 	finish(tx);
-	assert_int_equal(history_find(w->store, "shop", 1)->n_pieces, 2);
+	assert_int_equal(undo_log_find(w->store, "shop", 1)->n_pieces, 2);
 	expect_advice("swarmctl stack undo shop d1");
 	assert_string_equal(undo(0), "");
 }
@@ -697,7 +697,7 @@ static void test_an_update_that_failed_on_the_replaced_data_goes_on(void **state
 	assert_true(service_update_is_paused(store_service(w->store, id)));
 	settle_tasks();
 	let_time_pass(200);
-	assert_int_equal(history_find(w->store, "shop", 0)->undoes, 1);
+	assert_int_equal(undo_log_find(w->store, "shop", 0)->undoes, 1);
 	assert_false(service_update_is_paused(store_service(w->store, id)));
 }
 
@@ -722,7 +722,7 @@ static void test_an_earlier_image_on_data_that_stays_is_doubted(void **state)
 	deploy(SHOP("db:1") SERVICE("shop_app", "shop_thumbs", "app:1"));
 	adopt(ROWS ".kept-1");
 	report("is_settled: true kept: \"" ROWS ".kept-2\"");
-	const Pb__ReplacedData *second = history_find(w->store, "shop", 2)->pieces[0];
+	const Pb__ReplacedData *second = undo_log_find(w->store, "shop", 2)->pieces[0];
 
 	list_inventory(ROWS ".kept-2", ".kept-2", second->lineage, second->epoch);
 	deploy(SHOP("db:2") SERVICE("shop_app", "shop_thumbs", "app:2"));
@@ -739,7 +739,7 @@ static void test_an_earlier_image_on_data_that_stays_is_doubted(void **state)
 static Pb__DataChange *lose_generation(struct store_tx *tx)
 {
 	Pb__DataChange *e = store_tx_edit(tx, PB__KIND__KIND_DATA_CHANGE,
-					  history_find(w->store, "shop", 1)->id);
+					  undo_log_find(w->store, "shop", 1)->id);
 
 	e->generation_id = 9;
 	msg_set_str(&e->release, "abcd");
@@ -801,7 +801,7 @@ static void test_the_entry_has_the_release_that_the_undo_replaced(void **state)
 	assert_int_equal(roll_back(), 0);
 	settle_tasks();
 	let_time_pass(200);
-	const Pb__DataChange *e = history_find(w->store, "shop", 0);
+	const Pb__DataChange *e = undo_log_find(w->store, "shop", 0);
 
 	assert_int_equal(e->number, 2);
 	assert_int_equal(e->undoes, 1);
@@ -823,7 +823,7 @@ static void test_a_release_that_comes_too_late_is_not_deployed(void **state)
 	assert_int_equal(roll_back(), SW_EPRECOND);
 	assert_string_equal(w->err.msg, "the data of shop no longer waits for a release");
 	assert_int_equal(generation(), 2);
-	assert_int_equal(history_find(w->store, "shop", 0)->number, 1);
+	assert_int_equal(undo_log_find(w->store, "shop", 0)->number, 1);
 	assert_string_equal(undo(0), "");
 }
 

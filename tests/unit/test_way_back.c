@@ -343,7 +343,7 @@ static void a_saved_release_keeps_them_too(void **state)
 	(void)state;
 	apply("", DB("va") WEB(ROUTE(ALLOW), "2") BACKUP("va", "@daily"));
 	assert_no_risk(call_with_terms(
-		ctl_tx_for_kept_release, &pb__stack_apply_request__descriptor,
+		ctl_tx_for_saved_release, &pb__stack_apply_request__descriptor,
 		"prune: true risk_terms {} spec { name: shop " DB("va") WEB(OPEN, "1") "}"));
 	assert_version("V=1");
 	assert_int_equal(rule_of("shop_web", "")->n_sources, 1);

@@ -30,7 +30,7 @@ enum { UPDATING_MAX = 8 };              /* at once, if they are too many for one
 struct leader {
 	struct backup_part *part;
 	struct restic restic;
-	struct backup_history
+	struct backup_order
 		history;      /* the snapshots that the new one follows, if they were listed */
 	int64_t highest_rank; /* of those snapshots, even if they were not */
 	Pb__BackupSnapshot *snapshot;
@@ -40,7 +40,7 @@ struct leader {
 
 static void leader_fini(struct leader *l)
 {
-	backup_history_fini(&l->history);
+	backup_order_fini(&l->history);
 	msg_free((ProtobufCMessage *)l->snapshot);
 }
 
@@ -372,7 +372,7 @@ static int learn_history(struct leader *l, char *const *filters, struct sw_error
 		return 0;
 	if (list_history(l, filters, err) != 0)
 		return err->code;
-	l->highest_rank = backup_history_next_rank(&l->history, 1) - 1;
+	l->highest_rank = backup_order_next_rank(&l->history, 1) - 1;
 	known_ranks_note_listing(l->restic.target, ids, filters, l->highest_rank);
 	return 0;
 }
@@ -399,8 +399,8 @@ static int contact_target(struct leader *l, struct sw_error *err)
 		for (size_t k = 0; k < run->order->retentions[i]->n_abandoned; k++)
 			repository_add_filter(&filters, run->order->retentions[i]->abandoned[k]);
 	/* An attempt that was given up may have left a snapshot all the same. */
-	backup_history_fini(&l->history);
-	l->history = (struct backup_history){0};
+	backup_order_fini(&l->history);
+	l->history = (struct backup_order){0};
 	return learn_history(l, filters, err);
 }
 
@@ -510,7 +510,7 @@ static int save_snapshot(struct leader *l, struct sw_error *err)
 	}
 	outcome->instant_ms = l->snapshot->time_ms;
 	report_failed_commands(l->part->run);
-	backup_history_add(&l->history, msg_clone(&l->snapshot->base), rank);
+	backup_order_add(&l->history, msg_clone(&l->snapshot->base), rank);
 	return 0;
 }
 
@@ -572,8 +572,8 @@ static void assume_series(struct leader *l)
 		for (size_t i = 0; p->is_present && i < group_of(p)->n_members; i++) {
 			const Pb__GroupMember *m = group_of(p)->members[i];
 
-			backup_history_assume_series(&l->history, m->name, member_series(m),
-						     MAX(group_of(p)->created_ms, m->joined_ms));
+			backup_order_assume_series(&l->history, m->name, member_series(m),
+						   MAX(group_of(p)->created_ms, m->joined_ms));
 		}
 }
 

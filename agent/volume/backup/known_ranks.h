@@ -1,5 +1,5 @@
 /**
- * A new snapshot's rank must exceed those of its volumes' earlier ones (backup_history.h), and a listing
+ * A new snapshot's rank must exceed those of its volumes' earlier ones (backup_order.h), and a listing
  * costs as much as a small backup. But a snapshot never changes, and a target that is a directory shows
  * all their IDs. So while no unknown ID appears there, what the agent has listed and written is enough.
  * For workers' threads.

@@ -97,7 +97,7 @@ int repository_list(const struct restic *r, char *const *filters, uint64_t timeo
 	return rc;
 }
 
-static void add_snapshot(struct backup_history *h, const json_t *json)
+static void add_snapshot(struct backup_order *h, const json_t *json)
 {
 	const json_t *tags = json_object_get(json, "tags");
 	Pb__BackupSnapshot *s = msg_new(&pb__backup_snapshot__descriptor);
@@ -107,18 +107,18 @@ static void add_snapshot(struct backup_history *h, const json_t *json)
 	msg_set_str(&s->host, json_string_value(json_object_get(json, "hostname")) ?: "");
 	for (size_t i = 0; i < json_array_size(tags); i++)
 		backup_tags_read(json_string_value(json_array_get(tags, i)) ?: "", s, &rank);
-	backup_history_add(h, s, rank != 0 ? rank : s->time_ms);
+	backup_order_add(h, s, rank != 0 ? rank : s->time_ms);
 }
 
 int repository_read_history(const struct restic *r, char *const *filters, uint64_t timeout_ms,
-			    struct backup_history *ret, struct sw_error *err)
+			    struct backup_order *ret, struct sw_error *err)
 {
 	sw_autojson json_t *list = NULL;
 	int rc = repository_list(r, filters, timeout_ms, &list, err);
 
 	for (size_t i = 0; i < json_array_size(list); i++)
 		add_snapshot(ret, json_array_get(list, i));
-	backup_history_sort(ret);
+	backup_order_sort(ret);
 	return rc;
 }
 

@@ -6,7 +6,7 @@
 
 #include "agent/volume/backup/restic.h"
 #include "base/json.h"
-#include "proto/backup/backup_history.h"
+#include "proto/backup/backup_order.h"
 
 struct duties;
 struct sw_retry;
@@ -34,7 +34,7 @@ int repository_list(const struct restic *r, char *const *filters, uint64_t timeo
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Likewise, in the order in which they were made. */
 int repository_read_history(const struct restic *r, char *const *filters, uint64_t timeout_ms,
-			    struct backup_history *ret, struct sw_error *err) SW_MUST_CHECK;
+			    struct backup_order *ret, struct sw_error *err) SW_MUST_CHECK;
 
 /** Removes the locks of programs that have died, if the key may do that. */
 int repository_unlock(const struct restic *r, struct sw_error *err) SW_MUST_CHECK;

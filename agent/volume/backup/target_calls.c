@@ -55,7 +55,7 @@ static bool is_asked_for(const Pb__ResticRequest *request, const Pb__BackupSnaps
 }
 
 /* If they are too many for a reply, the oldest are left out. */
-static void reply_with_snapshots(struct restic_call *call, const struct backup_history *h)
+static void reply_with_snapshots(struct restic_call *call, const struct backup_order *h)
 {
 	Pb__ResticReply *reply = call->reply;
 	struct sw_strmap seen = {0};
@@ -81,7 +81,7 @@ static void reply_with_snapshots(struct restic_call *call, const struct backup_h
 }
 
 /* Returns whether any filter is new. */
-static bool add_former_names(const Pb__ResticRequest *request, const struct backup_history *h,
+static bool add_former_names(const Pb__ResticRequest *request, const struct backup_order *h,
 			     char ***filters)
 {
 	sw_auto(carries) struct carries carries = {0};
@@ -100,7 +100,7 @@ static bool add_former_names(const Pb__ResticRequest *request, const struct back
 static int list(struct restic_call *call, const struct restic *r, struct sw_error *err)
 {
 	const Pb__ResticRequest *request = call->request;
-	sw_auto(backup_history) struct backup_history h = {0};
+	sw_auto(backup_order) struct backup_order h = {0};
 	sw_autofree char *project = sw_url_encode(request->project);
 	sw_autostrv char **filters = NULL;
 	int rc;
@@ -115,8 +115,8 @@ static int list(struct restic_call *call, const struct restic *r, struct sw_erro
 	rc = repository_read_history(r, filters, RESTIC_CONTACT_MS, &h, err);
 	/* Of data that has been deleted since its carry, only the snapshots know the former names. */
 	if (rc == 0 && add_former_names(request, &h, &filters)) {
-		backup_history_fini(&h);
-		h = (struct backup_history){0};
+		backup_order_fini(&h);
+		h = (struct backup_order){0};
 		rc = repository_read_history(r, filters, RESTIC_CONTACT_MS, &h, err);
 	}
 	if (request->follows_carries)
@@ -139,7 +139,7 @@ static void take_turn(void *arg)
 static int prune(struct restic_call *call, const struct restic *r, struct sw_error *err)
 {
 	const Pb__ResticRequest *request = call->request;
-	sw_auto(backup_history) struct backup_history all = {0};
+	sw_auto(backup_order) struct backup_order all = {0};
 	sw_autostrv char **ids = NULL;
 	int rc = 0;
 

@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/backup/kept.h"
+#include "manager/control/backup/saved_cluster.h"
 #include "manager/volumes/restore/joint_restore.h"
 #include "proto/methods.h"
 #include "proto/msg.h"
@@ -96,7 +96,7 @@ static void attempt_start(struct awaited_releases *a, const Pb__VolumeGroup *g)
 	ordered_map_set(&a->attempts, ordered_map_id_key(g->id), attempt);
 	sw_refcount_acquire(&a->control->refcount);
 	if (op->release->generation == 0) {
-		kept_deploy_awaited(a->control, op, attempt_on_deployed, attempt);
+		saved_cluster_deploy_awaited(a->control, op, attempt_on_deployed, attempt);
 		return;
 	}
 	const Pb__StackRollbackRequest request = awaited_release_make_rollback(op);

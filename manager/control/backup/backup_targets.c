@@ -2,11 +2,11 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/control/backup/kept.h"
 #include "manager/control/backup/project_lists.h"
+#include "manager/control/backup/saved_cluster.h"
 #include "manager/control/internal.h"
 #include "manager/data/copies.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/backup/origin.h"
 #include "manager/volumes/backup/project_data.h"
 #include "manager/volumes/backup/retentions.h"
@@ -34,8 +34,8 @@ int ctl_tx_for_backup_target_set(struct control *c, struct store_tx *tx, const P
 	if ((rc = ctl_check_name("backup target", r->spec->name, err)
 			  ?: backup_target_check(r->spec, err)) != 0)
 		return rc;
-	if (kept_check_target_change(c->env.store, c->writer == NULL || c->writer->is_local, r,
-				     err) != 0)
+	if (saved_cluster_check_target_change(
+		    c->env.store, c->writer == NULL || c->writer->is_local, r, err) != 0)
 		return err->code;
 	if (ctl_find_by_name(tx, PB__KIND__KIND_BACKUP_TARGET, r->spec->name, &id) != 0) {
 		target = msg_new(&pb__backup_target__descriptor);
@@ -138,7 +138,7 @@ static Pb__BackupSnapshot *copy_snapshot(const struct restic_call *call,
 {
 	Pb__BackupSnapshot *s = msg_clone_of(Pb__BackupSnapshot, listed);
 
-	s->is_undone = history_has_undone(call->store, s);
+	s->is_undone = undo_log_has_undone(call->store, s);
 	return s;
 }
 
@@ -299,7 +299,8 @@ void ctl_on_backup_target_test(struct rpc_stream *s, const ProtobufCMessage *m, 
 	const struct store *store = ((struct control *)arg)->env.store;
 
 	if (find_tester(arg, r, &runner, &err) != 0 || runner == NULL ||
-	    kept_check_target_change(store, rights_of_call(store, s).is_local, r, &err) != 0) {
+	    saved_cluster_check_target_change(store, rights_of_call(store, s).is_local, r, &err) !=
+		    0) {
 		rpc_stream_finish(s, &err);
 		return;
 	}

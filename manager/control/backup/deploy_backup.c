@@ -5,7 +5,7 @@
 #include "manager/volumes/backup/project_data.h"
 #include "manager/volumes/backup/saved_points.h"
 #include "manager/volumes/restore/restore_scope.h"
-#include "manager/volumes/undo/history_view.h"
+#include "manager/volumes/undo/undo_view.h"
 #include "proto/deploy/plan.h"
 #include "proto/msg.h"
 #include "proto/service_state.h"
@@ -122,9 +122,9 @@ static void ask_for_backup(struct deployment *d, const char *target, char *const
 
 static void add_entry(struct deployment *d, const struct saved_points *points)
 {
-	const struct history_change change = {d->spec->name, PB__DATA_CHANGE_KIND__CHANGE_DEPLOY,
-					      .actor = ""};
-	Pb__DataChange *e = history_need_entry(d->tx, &change);
+	const struct undo_log_change change = {d->spec->name, PB__DATA_CHANGE_KIND__CHANGE_DEPLOY,
+					       .actor = ""};
+	Pb__DataChange *e = undo_log_need_entry(d->tx, &change);
 
 	for (size_t i = 0; i < points->n_items; i++)
 		msg_add(&e->backups, &e->n_backups, msg_clone(&points->items[i]->base));
@@ -138,7 +138,7 @@ static bool repeats_last_entry(struct deployment *d, const struct saved_points *
 	const Pb__DataChange *last = NULL;
 
 	if (points->n_runs > 0 && !changes_a_task_spec(d->tx))
-		last = history_find(d->store, d->spec->name, 0);
+		last = undo_log_find(d->store, d->spec->name, 0);
 	if (last == NULL || !saved_points_are_of_entry(points, last))
 		return false;
 	d->reply->data_change = msg_clone_of(Pb__DataChange, last);
@@ -219,7 +219,7 @@ static uint64_t find_new_generation_id(const struct store_tx *tx)
 
 void deploy_backup_report_entry(struct deployment *d)
 {
-	const Pb__DataChange *made = history_find_new(d->tx);
+	const Pb__DataChange *made = undo_log_find_new(d->tx);
 
 	if (made == NULL || d->request->dry_run)
 		return;
@@ -228,7 +228,7 @@ void deploy_backup_report_entry(struct deployment *d)
 	e->new_generation_id = find_new_generation_id(d->tx);
 	msg_cleanup(&d->reply->data_change);
 	d->reply->data_change = msg_clone_of(Pb__DataChange, e);
-	const Pb__DataChange *first_bad = history_find_first_bad(d->tx, e);
+	const Pb__DataChange *first_bad = undo_log_find_first_bad(d->tx, e);
 
 	d->reply->first_bad_change = first_bad != NULL ? first_bad->number : 0;
 }
@@ -258,7 +258,7 @@ void deploy_backup_note_rollback(struct deployment *d)
 {
 	const struct rights *caller = d->control->writer;
 	const Pb__DataChange *e = find_first_entry_since(d->store, d->target);
-	sw_autofree char *command = e != NULL ? history_view_advise_undo(d->store, e) : NULL;
+	sw_autofree char *command = e != NULL ? undo_view_advise_undo(d->store, e) : NULL;
 
 	if (command == NULL)
 		return;

@@ -1,12 +1,12 @@
 /**
  * A release is what one deploy of a stack consists of: its specs, and the built images and sent files
- * that they use (docs/protocols/kept-cluster.md). This module does no I/O.
+ * that they use (docs/protocols/saved-cluster.md). This module does no I/O.
  */
 #pragma once
 
 #include "base/strmap.h"
 #include "manager/data/release_spec.h"
-#include "proto/kept.pb-c.h"
+#include "proto/saved_cluster.pb-c.h"
 
 /** As a generation, this means the current one with the secrets and configs as they are now. */
 #define RELEASE_CURRENT UINT64_MAX

@@ -1,6 +1,6 @@
 /* Answers StackHistory. A project's entries outlive its stack, so the call goes by the name alone. */
 #include "manager/control/internal.h"
-#include "manager/volumes/undo/history_view.h"
+#include "manager/volumes/undo/undo_view.h"
 #include "proto/msg.h"
 
 void ctl_on_stack_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -12,6 +12,6 @@ void ctl_on_stack_history(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 	/* To a project's key, another project looks like one that does not exist. */
 	if (*r->stack != 0 && rights_cover(&rights, r->stack))
-		history_view_list(c->env.store, r->stack, reply);
+		undo_view_list(c->env.store, r->stack, reply);
 	rpc_stream_reply(s, &reply->base);
 }

@@ -93,8 +93,8 @@ static void add_piece(const struct deleting *d, const struct store_tx *before,
 	const char *stack;
 	sw_automsg Pb__BackupItem *item = project_describe_data(before, copy->name, &stack);
 	sw_autofree char *owner = owner_of_data(before, copy->name);
-	const struct history_change change = {owner ?: stack, PB__DATA_CHANGE_KIND__CHANGE_DELETE,
-					      .actor = ""};
+	const struct undo_log_change change = {owner ?: stack, PB__DATA_CHANGE_KIND__CHANGE_DELETE,
+					       .actor = ""};
 	Pb__ReplacedData piece = PB__REPLACED_DATA__INIT;
 
 	if (*change.project == 0)
@@ -110,7 +110,7 @@ static void add_piece(const struct deleting *d, const struct store_tx *before,
 		piece.place.len = msg_pack(&place->base, &piece.place.data);
 	if (declared != NULL)
 		piece.volume.len = msg_pack(&declared->spec->base, &piece.volume.data);
-	history_add(d->tx, &change, &piece);
+	undo_log_add(d->tx, &change, &piece);
 	free(piece.place.data);
 	free(piece.volume.data);
 }

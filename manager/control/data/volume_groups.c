@@ -13,8 +13,8 @@
 #include "manager/volumes/restore/project_restore.h"
 #include "manager/volumes/standby/project_promotion.h"
 #include "manager/volumes/status.h"
-#include "manager/volumes/undo/history_view.h"
 #include "manager/volumes/undo/project_undo.h"
+#include "manager/volumes/undo/undo_view.h"
 #include "proto/container.h"
 #include "proto/data/volume_group.h"
 #include "proto/methods.h"
@@ -270,10 +270,10 @@ static const char *find_last_failure(const struct rights *rights, uint64_t group
 static void describe_change(const struct rights *rights, const Pb__VolumeGroup *g,
 			    Pb__VolumeStatusReply *reply)
 {
-	const Pb__DataChange *e = history_view_find_for_group(rights->store, g);
+	const Pb__DataChange *e = undo_view_find_for_group(rights->store, g);
 
 	if (e != NULL && rights_cover(rights, e->project))
-		reply->change = history_view_describe(rights->store, e);
+		reply->change = undo_view_describe(rights->store, e);
 }
 
 void ctl_on_volume_status(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -59,7 +59,7 @@ static const char *find_stack_name(const struct store *store, const char *ref)
 const char *overtaking_stack_of(const struct store *store, const struct ctl_write_method *w,
 				const ProtobufCMessage *request)
 {
-	if (w->build == ctl_tx_for_stack_apply || w->build == ctl_tx_for_kept_release) {
+	if (w->build == ctl_tx_for_stack_apply || w->build == ctl_tx_for_saved_release) {
 		const Pb__StackApplyRequest *r = (const Pb__StackApplyRequest *)request;
 
 		return r->dry_run || r->spec == NULL ? NULL : r->spec->name;

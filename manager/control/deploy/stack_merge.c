@@ -4,7 +4,7 @@
 #include "manager/control/deploy/stack_checks.h"
 #include "manager/control/network/adopted_ports.h"
 #include "manager/control/operator/visible.h"
-#include "proto/deploy/kept_rules.h"
+#include "proto/deploy/inherited_rules.h"
 #include "proto/deploy/merge.h"
 
 /* Borrows its objects from the store. */
@@ -118,7 +118,7 @@ static int merge_with_intent(const struct control *c, Pb__StackApplyRequest *r,
 	state.n_renewed = renewed.n;
 	if (check_rules(r, &state, err) != 0 || merge_with_deployed(r, &state, reply, err) != 0)
 		return err->code;
-	kept_rules_warn_of_switch(r, &state, reply);
+	inherited_rules_warn_of_switch(r, &state, reply);
 	/* The unselected services have made the spec larger. */
 	return stack_check_limits(r->spec, err);
 }
@@ -143,6 +143,6 @@ int stack_merge(const struct control *c, Pb__StackApplyRequest *r, bool is_rollb
 	if (r->intent != NULL)
 		return merge_with_intent(c, r, state, reply, err);
 	if (!is_rollback) /* that restores the rules of its target */
-		kept_rules_apply_to_stack(r->spec, &state, reply);
+		inherited_rules_apply_to_stack(r->spec, &state, reply);
 	return merge_without_intent(r, &state, reply, err) ?: stack_check_limits(r->spec, err);
 }

@@ -394,7 +394,7 @@ static void add_run_to_reply(const Pb__VolumeGroup *g, Pb__StackBackupReply *rep
 static void add_returning_data(const struct store_tx *tx, const Pb__StackBackupRequest *r,
 			       char ***names)
 {
-	for (size_t i = 0; r->is_before_deploy && i < MIN(r->n_returning_data, HISTORY_PIECES_MAX);
+	for (size_t i = 0; r->is_before_deploy && i < MIN(r->n_returning_data, UNDO_LOG_PIECES_MAX);
 	     i++) {
 		const char *name = r->returning_data[i];
 		sw_autofree char *others = restore_scope_name_others(tx, name, r->stack);

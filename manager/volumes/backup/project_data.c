@@ -300,10 +300,10 @@ bool project_has_written(const struct store_tx *tx, const char *project, const P
 }
 
 /* The service may have got another release just before its data is replaced. The caller frees the result. */
-static char *find_writers_image(const struct store_tx *tx, const struct history_change *change,
+static char *find_writers_image(const struct store_tx *tx, const struct undo_log_change *change,
 				const Pb__BackupItem *item)
 {
-	const Pb__StackGeneration *replaced = history_find_replaced_release(tx, change);
+	const Pb__StackGeneration *replaced = undo_log_find_replaced_release(tx, change);
 
 	if (replaced == NULL)
 		return sw_strdup(project_has_written(tx, change->project, item) ? item->image : "");
@@ -313,7 +313,7 @@ static char *find_writers_image(const struct store_tx *tx, const struct history_
 	return sw_strdup("");
 }
 
-void project_record_replacement(struct store_tx *tx, struct history_change change,
+void project_record_replacement(struct store_tx *tx, struct undo_log_change change,
 				const Pb__GroupMember *m, uint64_t node_id, uint64_t next_epoch)
 {
 	const Pb__Node *node = store_node(store_tx_get_store(tx), node_id);
@@ -334,7 +334,7 @@ void project_record_replacement(struct store_tx *tx, struct history_change chang
 	piece.image_line = image_line;
 	piece.epoch = next_epoch;
 	piece.lineage = m->lineage;
-	piece.copied_ms = history_find_copying_ms(tx, &change, m);
+	piece.copied_ms = undo_log_find_copying_ms(tx, &change, m);
 	bool has_no_files = held_data_of(node)->is_complete &&
 			    !held_data_has_files(held_data_find(node, m->name));
 
@@ -342,7 +342,7 @@ void project_record_replacement(struct store_tx *tx, struct history_change chang
 	piece.was_empty = has_no_files || node == NULL;
 	if (change.kind == PB__DATA_CHANGE_KIND__CHANGE_CARRY)
 		piece.source = m->copy_from;
-	history_add(tx, &change, &piece);
+	undo_log_add(tx, &change, &piece);
 }
 
 /* ---- policies ---- */

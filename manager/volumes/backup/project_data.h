@@ -1,7 +1,7 @@
 /** Finds the data that a project's backup is about, and describes it for a snapshot. */
 #pragma once
 
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/members.h"
 
 /** Returns the stack, unless it is down or on its way there. */
@@ -39,7 +39,7 @@ Pb__BackupItem *project_describe_data(const struct store_tx *tx, const char *nam
  * Adds the member to the history, as it is before the change begins its next epoch. If the change
  * names no project, that is the one which has the data.
  */
-void project_record_replacement(struct store_tx *tx, struct history_change change,
+void project_record_replacement(struct store_tx *tx, struct undo_log_change change,
 				const Pb__GroupMember *m, uint64_t node_id, uint64_t next_epoch);
 /** Returns the group's x-backup, or NULL if it has none, or only the x-swarm-backup of `stack`. */
 Pb__BackupPolicy *project_find_own_backup(const struct store_tx *tx, const Pb__VolumeGroup *g,

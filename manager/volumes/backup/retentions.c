@@ -40,7 +40,7 @@ static Pb__Retention *find_retention(const struct store_tx *tx, const Pb__Volume
 
 static bool is_among_last_entries(const struct store *s, const Pb__DataChange *e)
 {
-	return history_find(s, e->project, e->number + HISTORY_PINNING_ENTRIES) == NULL;
+	return undo_log_find(s, e->project, e->number + UNDO_LOG_PINNING_ENTRIES) == NULL;
 }
 
 static const Pb__DataChange *next_entry(const struct store *s, const char *project,

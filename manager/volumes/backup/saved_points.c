@@ -19,7 +19,7 @@ static int64_t find_last_change_ms(const struct saved_points *p)
 {
 	const struct store *s = store_tx_get_store(p->tx);
 	const Pb__Stack *stack = project_find_deployed(p->tx, p->project);
-	const Pb__DataChange *entry = history_find(s, p->project, 0);
+	const Pb__DataChange *entry = undo_log_find(s, p->project, 0);
 	int64_t last_ms = entry != NULL ? entry->created_ms : 0;
 	struct store_iter it = {0};
 

@@ -207,7 +207,7 @@ static void record_in_history(struct store_tx *tx, const struct carry *carry,
 				      : NULL;
 	const Pb__Stack *stack =
 		s != NULL ? store_tx_get(tx, PB__KIND__KIND_STACK, s->stack_id) : NULL;
-	const struct history_change change = {
+	const struct undo_log_change change = {
 		stack != NULL ? stack->name : project ?: "",
 		s != NULL ? PB__DATA_CHANGE_KIND__CHANGE_CARRY : PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER,
 		.actor = ""};

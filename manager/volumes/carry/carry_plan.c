@@ -5,11 +5,11 @@
 #include "base/str.h"
 #include "manager/data/anonymous.h"
 #include "manager/data/copies.h"
-#include "manager/data/history.h"
 #include "manager/data/left_behind.h"
 #include "manager/data/places.h"
 #include "manager/data/release_spec.h"
 #include "manager/data/replaced_data.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/carry/carry.h"
 #include "manager/volumes/carry/mounters.h"
 #include "manager/volumes/row.h"
@@ -171,7 +171,7 @@ static bool has_got_other_files(const struct store_tx *tx, const char *name, int
 	/* A format without a history shows at least the last carry. */
 	bool has_got_copy = m != NULL && m->copy_ms >= since_ms;
 
-	return has_got_copy || history_has_replaced(store_tx_get_store(tx), name, since_ms);
+	return has_got_copy || undo_log_has_replaced(store_tx_get_store(tx), name, since_ms);
 }
 
 static int carry_offers(struct data_review *r, const Pb__StackGeneration *last,
@@ -562,7 +562,7 @@ int carry_plan_request(struct store_tx *tx, const Pb__VolumeCarryRequest *reques
 
 	reply->group_id = out.group_id;
 	reply->stack_id = s->stack_id;
-	const Pb__DataChange *entry = history_find_new(tx);
+	const Pb__DataChange *entry = undo_log_find_new(tx);
 
 	if (entry != NULL) {
 		msg_set_str(&reply->project, entry->project);

@@ -13,14 +13,14 @@
 #include "base/str.h"
 #include "manager/data/companions.h"
 #include "manager/data/copies.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/sched/holders.h"
 #include "manager/volumes/backup/project_data.h"
 #include "manager/volumes/members.h"
 #include "manager/volumes/requests.h"
 #include "manager/volumes/restore/joint_restore.h"
 #include "manager/volumes/restore/restore_scope.h"
-#include "manager/volumes/undo/history_view.h"
+#include "manager/volumes/undo/undo_view.h"
 
 enum { SLOTS_MAX = 100 }; /* of a service, that are searched for a name */
 
@@ -320,7 +320,7 @@ static const Pb__DataChange *find_maker(const struct adoption *a, const char *na
 	sw_autofree char *kept = kept_name_of(a, name);
 	const Pb__VolumeCopy *c = copies_find(a->tx, kept, a->target->id);
 
-	return c != NULL ? history_find_maker(store_tx_get_store(a->tx), c) : NULL;
+	return c != NULL ? undo_log_find_maker(store_tx_get_store(a->tx), c) : NULL;
 }
 
 static char **list_pieces(const Pb__DataChange *e)
@@ -335,7 +335,7 @@ static char **list_pieces(const Pb__DataChange *e)
 static char *describe_whole_way_back(const struct store *s, const Pb__DataChange *maker,
 				     const char *project)
 {
-	sw_autofree char *undo = maker != NULL ? history_view_advise_undo(s, maker) : NULL;
+	sw_autofree char *undo = maker != NULL ? undo_view_advise_undo(s, maker) : NULL;
 
 	if (undo != NULL)
 		return sw_asprintf("To put back all that was replaced with it: %s", undo);

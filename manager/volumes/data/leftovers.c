@@ -2,9 +2,9 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/data/history.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/row.h"
-#include "manager/volumes/undo/history_view.h"
+#include "manager/volumes/undo/undo_view.h"
 #include "proto/data/held_data.h"
 #include "proto/data/volume_group.h"
 #include "proto/local_data.h"
@@ -92,7 +92,7 @@ static void describe_kept(const struct store *s, const Pb__VolumeCopy *c,
 		msg_set_str(&l->reason, "set aside when other files took its name");
 		return;
 	}
-	sw_autofree char *undo = history_view_advise_undo(s, maker);
+	sw_autofree char *undo = undo_view_advise_undo(s, maker);
 
 	msg_set_str(&l->undo_command, undo ?: "");
 	l->change = maker->number;
@@ -102,7 +102,7 @@ static void describe_kept(const struct store *s, const Pb__VolumeCopy *c,
 	sw_autofree char *deed =
 		maker->kind == PB__DATA_CHANGE_KIND__CHANGE_DELETE
 			? sw_strdup("deleted")
-			: sw_asprintf("replaced by %s", history_describe_kind(maker->kind));
+			: sw_asprintf("replaced by %s", undo_log_describe_kind(maker->kind));
 
 	l->reason = sw_asprintf("%s (d%" PRIu64 "%s%s)", deed, maker->number,
 				*maker->actor != 0 ? ", " : "", maker->actor);
@@ -173,7 +173,7 @@ Pb__Leftover *leftover_describe(const struct store *s, const Pb__VolumeCopy *c, 
 	sw_automsg Pb__Leftover *l = msg_new(&pb__leftover__descriptor);
 
 	if (member_kept_suffix(c->name) != NULL)
-		describe_kept(s, c, history_find_maker(s, c), l);
+		describe_kept(s, c, undo_log_find_maker(s, c), l);
 	else if (!describe_unmounted(s, c, is_deployed, l))
 		return NULL;
 	l->remove_command = make_remove_command(s, c, l);

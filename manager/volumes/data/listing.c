@@ -5,8 +5,8 @@
 #include "base/str.h"
 #include "manager/data/copies.h"
 #include "manager/data/deletions.h"
-#include "manager/data/history.h"
 #include "manager/data/left_behind.h"
+#include "manager/data/undo_log.h"
 #include "manager/volumes/backup/pauses.h"
 #include "manager/volumes/data/leftovers.h"
 #include "manager/volumes/data/two_sets.h"
@@ -159,7 +159,7 @@ bool listing_copy_belongs_to(const struct store *s, const Pb__VolumeCopy *c, con
 static bool was_set_aside_by(const struct store *s, const Pb__VolumeCopy *c, const char *stack)
 {
 	const Pb__DataChange *maker =
-		member_kept_suffix(c->name) != NULL ? history_find_maker(s, c) : NULL;
+		member_kept_suffix(c->name) != NULL ? undo_log_find_maker(s, c) : NULL;
 
 	return (maker != NULL && sw_streq(maker->project, stack)) ||
 	       (c->hidden_from != NULL && sw_streq(c->hidden_from->stack, stack));

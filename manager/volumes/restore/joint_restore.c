@@ -169,7 +169,7 @@ static void resume_updates(const struct group_view *v)
 
 static void switch_all(const struct group_view *v, const struct row_set *parts)
 {
-	const struct history_change change = operation_describe_change(v->g);
+	const struct undo_log_change change = operation_describe_change(v->g);
 	bool is_restore = false;
 
 	/* Only a release that is deployed already makes the groups switch without all of their data. */
@@ -193,7 +193,7 @@ static void switch_all(const struct group_view *v, const struct row_set *parts)
 
 	/* The services are still held, so no job has begun a run with the release that came for the data. */
 	if (stack != NULL)
-		migrations_follow_data(v->tx, stack, history_need_entry(v->tx, &change),
+		migrations_follow_data(v->tx, stack, undo_log_need_entry(v->tx, &change),
 				       v->g->operation->migrated);
 }
 
@@ -392,9 +392,9 @@ int joint_restore_take_release(struct store_tx *tx, const char *project, uint64_
 		parts.items[i]->operation->has_release = true;
 	}
 	/* Only this transaction can still see the release that has run until now. */
-	const struct history_change change = operation_describe_change(g);
+	const struct undo_log_change change = operation_describe_change(g);
 
-	history_need_entry(tx, &change);
+	undo_log_need_entry(tx, &change);
 	row_set_save(&parts, tx);
 	row_save(tx, g);
 	return 0;

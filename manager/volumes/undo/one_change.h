@@ -1,4 +1,4 @@
-/** While a project's data is being replaced, nothing else changes that project (docs/protocols/history.md). */
+/** While a project's data is being replaced, nothing else changes that project (docs/protocols/undo.md). */
 #pragma once
 
 #include "manager/store/tx.h"

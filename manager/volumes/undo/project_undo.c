@@ -47,9 +47,9 @@ static void undo_fini(struct undo *u)
 static int find_entry(const struct store *s, const Pb__StackUndoRequest *r,
 		      const Pb__DataChange **ret, struct sw_error *err)
 {
-	const Pb__DataChange *last = history_find(s, r->stack, 0);
+	const Pb__DataChange *last = undo_log_find(s, r->stack, 0);
 
-	*ret = history_find(s, r->stack, r->number);
+	*ret = undo_log_find(s, r->stack, r->number);
 	if (last == NULL)
 		return sw_fail(
 			err, SW_ENOTFOUND,
@@ -75,7 +75,7 @@ static int check_entry(const Pb__DataChange *e, struct sw_error *err)
 		return 0;
 	if (e->lacks_pieces)
 		return sw_fail(err, SW_ETOOBIG, "it has replaced more than %d volumes and folders",
-			       HISTORY_PIECES_MAX);
+			       UNDO_LOG_PIECES_MAX);
 	if (e->n_pieces == 0)
 		return sw_fail(err, SW_EPRECOND, "it has replaced no data");
 	return 0;
@@ -84,7 +84,7 @@ static int check_entry(const Pb__DataChange *e, struct sw_error *err)
 /* Whoever repeats an interrupted command must not set the writes since its end aside. */
 static int check_is_no_repetition(const struct undo *u, struct sw_error *err)
 {
-	const Pb__DataChange *undo = history_find_fresh_undo(u->store, u->entry);
+	const Pb__DataChange *undo = undo_log_find_fresh_undo(u->store, u->entry);
 
 	if (undo != NULL)
 		return sw_fail(err, SW_EPRECOND, "d%" PRIu64 " has undone it already",
@@ -261,7 +261,7 @@ static uint64_t make_key(const struct undo *u)
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(1 << 22);
 
 	sw_buf_addf(&text, "%" PRIu64 " %" PRIu64 " %s", u->entry->id,
-		    history_find(u->store, u->entry->project, 0)->number, release);
+		    undo_log_find(u->store, u->entry->project, 0)->number, release);
 	if (stack != NULL)
 		sw_buf_addf(&text, " %" PRIu64 " %" PRIu64, stack->id, stack->generation);
 	uint64_t key = sw_hash_str(sw_buf_str(&text));

@@ -1,4 +1,4 @@
-/** Takes back one entry of a project's history (docs/protocols/history.md#undo). */
+/** Takes back one entry of a project's history (docs/protocols/undo.md#undo). */
 #pragma once
 
 #include "manager/store/tx.h"

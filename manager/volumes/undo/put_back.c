@@ -71,7 +71,7 @@ static bool is_claimed_by_later_entry(const struct put_back *p, const Pb__Replac
 	const Pb__DataChange *e;
 
 	for (uint64_t n = p->entry->number + 1;
-	     (e = history_find(p->store, p->entry->project, n)) != NULL; n++)
+	     (e = undo_log_find(p->store, p->entry->project, n)) != NULL; n++)
 		for (size_t i = 0; i < e->n_pieces; i++)
 			if (e->pieces[i]->lineage == piece->lineage &&
 			    e->pieces[i]->node_id == piece->node_id && e->pieces[i]->epoch <= epoch)
@@ -121,7 +121,7 @@ static char *find_unlisted(const struct put_back *p, const Pb__ReplacedData *pie
 	const Pb__VolumeCopy *record = copies_find(p->tx, piece->kept, n->id);
 
 	if (inventory->is_complete || record == NULL ||
-	    history_find_maker(p->store, record) != p->entry)
+	    undo_log_find_maker(p->store, record) != p->entry)
 		return NULL;
 	for (size_t i = 0; i < inventory->n_items; i++)
 		if (inventory->items[i]->key == held_data_key(piece->kept))
@@ -148,7 +148,7 @@ static const Pb__DataChange *find_undo_of(const struct put_back *p)
 	const Pb__DataChange *e;
 
 	for (uint64_t n = p->entry->number + 1;
-	     (e = history_find(p->store, p->entry->project, n)) != NULL; n++)
+	     (e = undo_log_find(p->store, p->entry->project, n)) != NULL; n++)
 		if (e->undoes == p->entry->number)
 			return e;
 	return NULL;

@@ -104,9 +104,9 @@ static void list_later_deploys(const struct store *s, const Pb__Stack *stack,
 static void doubt_failed_release(const struct store_tx *tx, const Pb__DataChange *entry,
 				 Pb__StackUndoReply *reply)
 {
-	if (!history_follows_failure(tx, entry))
+	if (!undo_log_follows_failure(tx, entry))
 		return;
-	const Pb__DataChange *first_bad = history_find_first_bad(tx, entry);
+	const Pb__DataChange *first_bad = undo_log_find_first_bad(tx, entry);
 	sw_autofree char *way =
 		first_bad == NULL
 			? sw_asprintf("\"swarmctl stack history --all %s\" lists the earlier ones",

@@ -11,11 +11,11 @@ from lab import polls
 
 from . import neighbor
 from .facts import Files, Finding, Job, Mount, Snapshot
-from .history import History
 from .programs import find_running, list_files, read_disks, read_identities
 from .project import SERVICES, SHARED_VOLUME, Project
 from .retention import NO_POLICY, Policies, Policy, judge_first_backups, judge_removals, never_end, never_lower
 from .site import Site
+from .undo_log import History
 from .undos import Moment, judge_pins, list_undone_backups
 from .writes import Writes, list_refused
 

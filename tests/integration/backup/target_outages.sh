@@ -113,7 +113,7 @@ echo "== an outage at every step"
 mkdir "$work_dir/flaky"
 check "a target is set up" create kept "$work_dir/kept" --keep-cluster
 check "the cluster's state is saved" within 60 output_matches '^kept saved' ask backup-target ls --format '{{.Name}} {{.Cluster}}'
-check "and is read back" output_matches " 1 stack" "$(cat "$run_dir/bin")/kept_driver" "$run_dir/n1/run" state "$work_dir/kept" secret
+check "and is read back" output_matches " 1 stack" "$(cat "$run_dir/bin")/saved_driver" "$run_dir/n1/run" state "$work_dir/kept" secret
 check "a volume is backed up" output_matches "Snapshot .* in kept holds" ask volume backup shop_data --to kept
 check "and restored" ask volume restore shop_data --from kept --as second
 check "the target is pruned" ask backup-target prune kept

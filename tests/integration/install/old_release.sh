@@ -18,8 +18,8 @@ LAB=${LAB:-old}
 . "$integration_dir/install/old_release/team.sh"
 # shellcheck source=tests/integration/install/old_release/own_data.sh
 . "$integration_dir/install/old_release/own_data.sh"
-# shellcheck source=tests/integration/install/old_release/kept.sh
-. "$integration_dir/install/old_release/kept.sh"
+# shellcheck source=tests/integration/install/old_release/saved_cluster.sh
+. "$integration_dir/install/old_release/saved_cluster.sh"
 [[ $format_upgrade =~ ^(now|hold)$ ]] || die "usage: old_release.sh [hold]"
 old_release=$("$integration_dir/build-release" "$commit") && new_release=$(build_programs) || exit
 export DOCKER_CONFIG=$work_dir/docker
