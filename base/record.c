@@ -63,6 +63,6 @@ int sw_record_read_json(const char *path, size_t max_bytes, json_t **ret, struct
 bool sw_record_is_usable(int rc, const struct sw_error *err)
 {
 	if (rc == SW_EIO)
-		sw_warn("going on without a record that can't be read", SW_ERR(err));
+		sw_warn("continuing without a record that can't be read", SW_ERR(err));
 	return rc == 0;
 }

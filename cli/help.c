@@ -24,7 +24,7 @@ const struct cli_exit_status cli_exit_statuses[] = {
 	{EXIT_UNREACHABLE, "No manager or agent could be reached"},
 	{EXIT_PAUSED, "An update failed and was paused"},
 	{EXIT_ROLLED_BACK, "An update failed and was rolled back"},
-	{EXIT_REFUSED, "Nothing was changed, because the command needs a yes (--yes)"},
+	{EXIT_REFUSED, "Nothing was changed, because the command needs confirmation (--yes)"},
 	{EXIT_INTERRUPTED, "The command was interrupted"},
 	{0},
 };

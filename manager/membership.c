@@ -391,7 +391,7 @@ static void report_rebuild(const struct manager *m)
 
 	if (n == NULL)
 		return;
-	detail = sw_asprintf("%s gets the cluster's state anew, because %s; its old files are kept "
+	detail = sw_asprintf("%s gets the cluster's state anew, because %s; its old files remain "
 			     "in manager/" RAFT_KEPT_LOG_NAME,
 			     store_object_name(PB__KIND__KIND_NODE, n),
 			     manager_fault_cause(m->rebuilt_fault));

@@ -323,7 +323,7 @@ static bool take_over_managerd(struct managerd *m)
 		return false;
 	if (!watch_process(m, (pid_t)pid))
 		return false;
-	sw_info("took over the running manager", SW_INT("pid", pid));
+	sw_info("reattached to the running manager", SW_INT("pid", pid));
 	return true;
 }
 

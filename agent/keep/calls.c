@@ -64,7 +64,8 @@ int keep_await_turn(struct keep_call *call, struct sw_error *err)
 		if (worker_sleep(call->worker, TURN_POLL_MS, err) != 0)
 			return err->code;
 	}
-	return sw_fail(err, SW_ETIMEOUT, "other backups have kept the target busy for too long");
+	return sw_fail(err, SW_ETIMEOUT,
+		       "the target has been busy with other backups for too long");
 }
 
 static int work_in_thread(struct worker *w, void *arg, struct sw_error *err)

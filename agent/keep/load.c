@@ -109,8 +109,8 @@ int keep_serve_load(struct keep_call *call, struct sw_error *err)
 
 	if (release == NULL && !r->is_release_optional)
 		return sw_fail(err, SW_ENOTFOUND,
-			       "%s does not have the release %.12s of %s: it did not keep the "
-			       "cluster while that was deployed, or nothing needs it any more",
+			       "%s does not have the release %.12s of %s: the cluster was not "
+			       "saved there while that was deployed, or nothing needs it any more",
 			       r->target->name, r->release, r->stack);
 	if (r->only_reads)
 		return send_part(call, release, err);

@@ -96,7 +96,7 @@ static void sweep_in_thread(struct sw_job *j)
 	struct sw_error err;
 
 	if (k->is_forgetting && log_store_remove(k->env.state_dir, &all, NULL, &err) != 0)
-		sw_warn("can't delete the kept logs", SW_ERR(&err));
+		sw_warn("can't delete the retained logs", SW_ERR(&err));
 	k->n_freed_bytes = log_store_sweep(k->env.state_dir, &k->limits, k->live, k->n_live);
 }
 

@@ -353,7 +353,7 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 			sw_warn("can't remove a stray container", SW_ERR(&remove_err));
 	}
 	tasks_rearm_timer(tasks);
-	sw_info("took over existing tasks", SW_INT("count", ordered_map_count(&tasks->tasks)));
+	sw_info("reattached to existing tasks", SW_INT("count", ordered_map_count(&tasks->tasks)));
 	return 0;
 }
 

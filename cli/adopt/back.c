@@ -160,7 +160,7 @@ static int plan_and_give_back(struct cli *cli, char *const *names, struct record
 	int rc = records_load(cli, names, ret, err) ?: plan_back(cli, names, ret, err);
 
 	if (rc == 0 && (rc = give_back(cli, ret, err)) != 0)
-		fprintf(stderr, "To go on, run this command again.\n");
+		fprintf(stderr, "To continue, run this command again.\n");
 	return rc;
 }
 

@@ -319,7 +319,7 @@ int adopt_move(struct cli *cli, char *const *names, struct sw_error *err)
 
 	if (rc == 0 && (rc = switch_over(cli, &records, err)) != 0 && rc != SW_ENOTFOUND)
 		fprintf(stderr,
-			"To go on, run this command again. To return to Docker, run: swarmctl "
+			"To continue, run this command again. To return to Docker, run: swarmctl "
 			"adopt --back %s\n",
 			all);
 	for (size_t i = 0; rc == 0 && i < records.n; i++)

@@ -119,7 +119,7 @@ static int look_for_switch(struct joint_follow *f, const Pb__VolumeStatusReply *
 
 	if (!is_ours && *s->last_event == 0)
 		return sw_fail(err, SW_EUNKNOWN,
-			       "another command has taken over the data: \"swarmctl events --since "
+			       "another command has superseded this one: \"swarmctl events --since "
 			       "10m\" says how this one ended");
 	if (!is_ours)
 		return fail_unchanged(f, s, s->last_event, deploy_err, err);

@@ -218,7 +218,7 @@ static bool could_bring_release(const struct restoring *r)
 static int ask(struct restoring *r, const struct doubts *d, struct sw_error *err)
 {
 	const struct question question = {
-		.text = "Restore all the same?",
+		.text = "Restore anyway?",
 		.third_answer = d->concern_an_image && could_bring_release(r) ? "release" : NULL,
 		.choices = "[y]es, [N]o, or with the backup's [r]elease:",
 	};

@@ -172,7 +172,7 @@ int undo_run(struct undo *u, struct sw_error *err)
 	revive_kept_data(u);
 	if (!u->out->is_quiet)
 		fprintf(reporter_progress(u->out),
-			"The undo has begun, and goes on even if this command is interrupted\n");
+			"The undo has begun, and continues even if this command is interrupted\n");
 	fflush(reporter_progress(u->out));
 	sw_auto(joint_follow) struct joint_follow f = {
 		.client = u->client,

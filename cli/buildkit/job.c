@@ -211,7 +211,7 @@ static void job_on_timer(struct sw_timer *t)
 	if (j->phase == QUEUED)
 		begin_build(j);
 	else
-		job_fail(j, SW_ETIMEOUT, "the client did not go on with the build within 30 s");
+		job_fail(j, SW_ETIMEOUT, "the client did not continue the build within 30 s");
 }
 
 /* A build's calls arrive in any order. Returns NULL if there are too many builds. */

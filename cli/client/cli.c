@@ -17,7 +17,7 @@ const struct cli_option cli_global_options[] = {
 	 "Directory with the daemons' sockets (default $SWARM_RUN_DIR or /run/swarm)"},
 	{"context", 0, "NAME",
 	 "Context to use, or the path of a context file (overrides SWARM_CONTEXT)"},
-	{"yes", 'y', NULL, "Answer yes to every question, also about a risk"},
+	{"yes", 'y', NULL, "Confirm every prompt, even one about a risk"},
 	{"help", 'h', NULL, "Print this help"},
 	{0},
 };

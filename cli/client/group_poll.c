@@ -21,6 +21,7 @@ int group_poll(struct client *client, uint64_t group_id, uint64_t operation_id,
 		client_backoff_sleep(&backoff);
 		rc = client_call(client, METHOD_VolumeStatus, &request.base, status, err);
 	} while (rc != 0 && sw_code_is_retryable(rc) && sw_mono_ms() < deadline_ms);
-	return rc != 0 ? sw_wrap(err, "can't follow the work, which may go on (swarmctl volume ls)")
+	return rc != 0 ? sw_wrap(err, "can't follow the work, which may still be running (swarmctl "
+				      "volume ls)")
 		       : 0;
 }

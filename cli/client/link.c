@@ -94,7 +94,7 @@ static void count_silent_tick(struct client *c)
 	n_notices++;
 	if (has_ever_answered(c))
 		cli_warn("lost the connection to %s: no answer for %d s. Still trying; what the "
-			 "cluster has begun goes on meanwhile",
+			 "cluster has begun continues meanwhile",
 			 c->context_name, LOST_S);
 	else
 		cli_warn("can't reach the managers of %s yet: no answer for %d s. Still trying",

@@ -380,8 +380,7 @@ int cmd_leave(struct cli *cli, struct sw_error *err)
 	request.force = cli_flag_is_on(cli, "force");
 	/* The last manager always needs --force, so that says nothing about a move. */
 	if (has_moves || (has_data && !request.force))
-		rc = cli_confirm(cli, "Leave all the same?", "this node is still in the cluster",
-				 err);
+		rc = cli_confirm(cli, "Leave anyway?", "this node is still in the cluster", err);
 	if (rc == 0 && !request.force && info->role == PB__NODE_ROLE__MANAGER)
 		rc = fail_if_last_manager(cli, c, err);
 	if (rc == 0)

@@ -112,7 +112,7 @@ static int confirm_env_files(struct cli *cli, const struct compose_result *proje
 			 copy->service, copy->file);
 		has_any = true;
 	}
-	return has_any ? cli_confirm(cli, "Push all the same?", "nothing was pushed", err) : 0;
+	return has_any ? cli_confirm(cli, "Push anyway?", "nothing was pushed", err) : 0;
 }
 
 /* As in Compose, only what is built and has a name of its own is pushed. */

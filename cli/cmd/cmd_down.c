@@ -214,7 +214,7 @@ static int find_named_volumes(struct cli *cli, const struct plan *p, char ***nam
 					 : is_own);
 
 		if (is_meant && reason != NULL)
-			cli_warn("volume %s is kept, because %s", v->name, reason);
+			cli_warn("volume %s is not removed, because %s", v->name, reason);
 		if (is_meant && reason == NULL)
 			*names = sw_strv_add(*names, v->name);
 		else

@@ -278,8 +278,8 @@ static bool warn_about_sync(const Pb__VolumeCopy *copy, const Pb__VolumeGroup *g
 	if (g == NULL || g->sync == NULL)
 		return false;
 	if (g->primary_id == node_id)
-		cli_warn("%s will move with %s to its standby, once that is in sync and can take "
-			 "over (swarmctl status)",
+		cli_warn("%s will move with %s to its standby, once that is in sync and ready for "
+			 "a failover (swarmctl status)",
 			 copy->last_user, name);
 	else if (g->sync->standby_id == node_id)
 		cli_warn("this node is the standby of %s, which will have no failover until "

@@ -103,7 +103,7 @@ static int choose_release(struct addition *a, struct sw_error *err)
 		installed_release_open(r);
 	}
 	if (r->version != NULL && !sw_streq(r->version, r->cluster_version))
-		cli_warn("the cluster runs %s, but %s has %s, which is installed all the same. To "
+		cli_warn("the cluster runs %s, but %s has %s, which is installed anyway. To "
 			 "give all nodes one version, run \"swarmctl cluster upgrade\" with the "
 			 "newer release",
 			 r->cluster_version, r->location, r->version);

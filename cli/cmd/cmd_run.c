@@ -270,7 +270,7 @@ int run_one_off(struct cli *cli, const Pb__ServiceRunRequest *request, struct se
 	    remove_job(&r, &remove_err) != 0)
 		fprintf(stderr,
 			"swarmctl: could not remove the one-off service %s "
-			"(it will be kept for an hour): %s\n",
+			"(it will remain for an hour): %s\n",
 			sw_id_format(r.job_id).text, remove_err.msg);
 	msg_free(r.task != NULL ? &r.task->base : NULL);
 	return rc;

@@ -51,11 +51,12 @@ static int read_number(struct cli *cli, uint64_t *ret, struct sw_error *err)
 
 static int confirm(const struct undo *u, struct sw_error *err)
 {
-	if (question_ask(u->out, &(struct question){"Go on?"}) == ANSWER_YES)
+	if (question_ask(u->out, &(struct question){"Continue?"}) == ANSWER_YES)
 		return 0;
-	return sw_fail(err, SW_ECANCELED,
-		       "nothing was undone. To go on, run: swarmctl stack undo --yes %s d%" PRIu64,
-		       u->stack, u->number);
+	return sw_fail(
+		err, SW_ECANCELED,
+		"nothing was undone. To continue, run: swarmctl stack undo --yes %s d%" PRIu64,
+		u->stack, u->number);
 }
 
 int cmd_stack_undo(struct cli *cli, struct sw_error *err)

@@ -77,7 +77,7 @@ static int wait_and_report(struct deploy_command *c, const struct up_follower *f
 		    show_logs(cli, v, began_ms, err) != 0)
 			return sw_wrap(err, "the stack is deployed, but its logs can't be read");
 	} else if (cli->waiting.has_running_tasks) {
-		fputs("The containers go on running. To wait for one to exit, add --attach "
+		fputs("The containers keep running. To wait for one to exit, add --attach "
 		      "SERVICE.\n",
 		      stderr);
 	}

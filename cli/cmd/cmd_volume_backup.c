@@ -129,7 +129,7 @@ static char *describe_saved_state(const Pb__BackupTarget *target)
 	const char *remark = "";
 
 	if (!target->spec->keeps_cluster)
-		return sw_strdup("not kept");
+		return sw_strdup("not saved");
 	if (kept != NULL && *kept->error != 0)
 		remark = " (failing)";
 	else if (kept != NULL && kept->changed_ms != 0)
@@ -430,17 +430,16 @@ static int review_table(struct cli *cli, const Pb__VolumeBackupsReply *r, struct
 		concerns_a_person |= warn_about_row(cli, t, &t->rows[i]);
 	if (replaces_nothing)
 		return 0;
-	const struct question question = {"Restore all the same?"};
+	const struct question question = {"Restore anyway?"};
 
 	if (!warn_about_scope(r, t) && !concerns_a_person)
 		return 0;
 	if (question_ask(cli_reporter(cli), &question) == ANSWER_YES)
 		return 0;
-	return sw_fail(
-		err, SW_ECANCELED,
-		"nothing was restored. To go on all the same, add --yes. To restore %s alone "
-		"under another name, add --as NAME",
-		cli->args[0]);
+	return sw_fail(err, SW_ECANCELED,
+		       "nothing was restored. To continue anyway, add --yes. To restore %s alone "
+		       "under another name, add --as NAME",
+		       cli->args[0]);
 }
 
 /* The backup of a neighbor that shares the volume has the migrations of that project. */

@@ -66,7 +66,7 @@ static int check_is_unused(const Pb__NodeUsage *node, const Pb__VolumeUsage *u,
 	if (u->being_released)
 		return sw_fail(err, SW_EPRECOND,
 			       "volume %s is used by task %s on node %s, which is "
-			       "stopping, or has stopped and is kept in its service's "
+			       "stopping, or has stopped and remains in its service's "
 			       "history. If no service mounts the volume any more, "
 			       "\"swarmctl volume rm --node %s %s\" deletes its data there",
 			       shown, u->users[0], node->node, node->node, shown);

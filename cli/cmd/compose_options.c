@@ -292,7 +292,7 @@ const struct cli_option compose_pull_options[] = {
 	{"parallel", 0, NULL, "Accepted for compatibility; images are pulled one by one"},
 	{"no-parallel", 0, NULL, "Accepted for compatibility; images are pulled one by one"},
 	{"ignore-buildable", 0, NULL, "Leave out images that can be built"},
-	{"ignore-pull-failures", 0, NULL, "Go on after a failure"},
+	{"ignore-pull-failures", 0, NULL, "Continue after a failure"},
 	INCLUDE_DEPS,
 	{"policy", 0, "WHEN", "always (default), or only images that are missing"},
 	QUIET_NO_PROGRESS,
@@ -300,7 +300,7 @@ const struct cli_option compose_pull_options[] = {
 };
 
 const struct cli_option compose_push_options[] = {
-	{"ignore-push-failures", 0, NULL, "Go on after a failure"},
+	{"ignore-push-failures", 0, NULL, "Continue after a failure"},
 	INCLUDE_DEPS,
 	QUIET_NO_PROGRESS,
 	{0},

@@ -46,10 +46,9 @@
 		"carry", 0, "OLD[=NEW]",                                                      \
 			"Copy this data to what takes its place, or to NEW (can be repeated)" \
 	}
-#define REFUSE_RISKS                                                                \
-	{                                                                           \
-		"refuse-risks", 0, NULL,                                            \
-			"Exit with 7 at a risk, without a question, also in a plan" \
+#define REFUSE_RISKS                                                                               \
+	{                                                                                          \
+		"refuse-risks", 0, NULL, "Exit with 7 at a risk, without a prompt, also in a plan" \
 	}
 #define NO_BACKUP                                                                                  \
 	{                                                                                          \

@@ -422,7 +422,8 @@ int init_bring_back_projects(struct cli *cli, const char *target, const char *no
 		return err->code;
 	bring_all_back(&x);
 	if (was_interrupted(&x))
-		return sw_fail(err, SW_ECANCELED, "interrupted: run this command again to go on");
+		return sw_fail(err, SW_ECANCELED,
+			       "interrupted: run this command again to continue");
 	if (has_services_outside_stacks(&x) && fetch_release(&x, "", NULL, &why) != 0)
 		note_failure(&x, "the services in no stack", "release", &why);
 	if (read_cluster(&x, err) != 0 || release_whole_projects(&x, &reply, err) != 0)
@@ -431,7 +432,8 @@ int init_bring_back_projects(struct cli *cli, const char *target, const char *no
 	if (!cli_flag_is_on(cli, "no-start"))
 		wait_for_projects(&x, reply);
 	if (was_interrupted(&x))
-		return sw_fail(err, SW_ECANCELED, "interrupted: run this command again to go on");
+		return sw_fail(err, SW_ECANCELED,
+			       "interrupted: run this command again to continue");
 	print_result(&x, reply);
 	size_t n_gaps = sw_strv_len(x.gaps.what);
 

@@ -179,7 +179,7 @@ static int restore_cluster(struct cli *cli, const Pb__KeptStateRequest *wish, st
 		return init_create_cluster(cli, &kept.backup, err);
 	if (cluster_id != kept.backup.header->cluster_id)
 		return sw_fail(err, SW_EPRECOND, INIT_IN_CLUSTER_TEXT);
-	printf("An earlier attempt has restored the cluster. Going on with its projects.\n");
+	printf("An earlier attempt has restored the cluster. Continuing with its projects.\n");
 	return 0;
 }
 

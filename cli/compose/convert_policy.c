@@ -59,7 +59,7 @@ static uint64_t convert_standby(struct converter *c, const struct yaml_node *sta
 	if (promote != NULL && !sw_streq(promote, "manual"))
 		converter_report_error(c, yaml_get(standby, "promote"), path, "promote",
 				       "expected \"manual\": only a standby with \"sync: true\" "
-				       "takes over by itself");
+				       "fails over by itself");
 	if (yaml_get(standby, "size") != NULL)
 		converter_report_error(c, yaml_get(standby, "size"), path, "size",
 				       "only a standby with \"sync: true\" has a size");
@@ -81,7 +81,7 @@ static uint64_t convert_sync_standby(struct converter *c, const struct yaml_node
 	if (!sw_streq(yaml_get_text(standby, "promote") ?: "auto", "auto"))
 		converter_report_error(c, yaml_get(standby, "promote"), path, "promote",
 				       "expected \"auto\": a standby with \"sync: true\" always "
-				       "takes over by itself");
+				       "fails over by itself");
 	if (size == NULL && !standby->had_errors)
 		converter_report_error(c, standby, path, NULL,
 				       "\"sync: true\" needs the space to set aside on both nodes, "

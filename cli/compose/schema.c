@@ -93,7 +93,7 @@ SECTION(schedule, "schedule",
 	{"timezone", TYPE_TEXT, NOTE("a tzdata name, such as Europe/Berlin; defaults to UTC")},
 	{"overlap", TYPE_TEXT, NOTE("allow, forbid (default) or replace")},
 	{"history", TYPE_OBJECT, SUBSECTION(schedule_history),
-	 NOTE("the number of past runs whose tasks are kept")},
+	 NOTE("the number of past runs whose tasks are retained")},
 	{"suspend", TYPE_BOOL, NOTE("if true, no run starts")},
 	{"start_deadline", TYPE_DURATION,
 	 NOTE("a run is skipped if it is delayed by more than this")});
@@ -176,10 +176,10 @@ SECTION(project_standby, "x-swarm-standby",
 SECTION(standby, "x-standby",
 	{"every", TYPE_DURATION, NOTE("the time between copies (default 1m); not with sync")},
 	{"promote", TYPE_TEXT, NOTE("always auto with sync, and manual without")},
-	{"sync", TYPE_BOOL, NOTE("copies each write at once, and takes over by itself")},
+	{"sync", TYPE_BOOL, NOTE("copies each write at once, and fails over by itself")},
 	{"size", TYPE_BYTES, NOTE("with sync: the space to set aside on both nodes")},
 	{"max-loss", TYPE_DURATION,
-	 REFUSE("only a standby with \"sync: true\" takes over by itself, and it loses nothing")});
+	 REFUSE("only a standby with \"sync: true\" fails over by itself, and it loses nothing")});
 
 #define VOLUME_POLICY_KEYS                                                                        \
 	{"x-backup", TYPE_OBJECT, SUBSECTION(backup),                                             \
@@ -336,8 +336,8 @@ SECTION(service, "services", {"image", TYPE_TEXT}, {"entrypoint", TYPE_COMMAND, 
 	 NOTE("for \"up\" and \"stack deploy --build\"")},
 	{"credential_spec", TYPE_OBJECT, SUBSECTION(credential_spec), WARN(WINDOWS_ONLY)},
 	{"container_name", TYPE_TEXT,
-	 WARN_IN_STACK_DEPLOY("containers are named after their service and task; "
-			      "under Compose's rules, the name is kept")},
+	 WARN_IN_STACK_DEPLOY("containers are named after their service and task; under Compose's "
+			      "rules, the name is preserved")},
 	{"expose", TYPE_TEXT_LIST,
 	 SILENT("all ports are reachable on a network; under Compose's rules, proxies read it")},
 	{"external_links", TYPE_TEXT_LIST, WARN("services reach each other by name on a network")},
@@ -427,7 +427,8 @@ static const struct schema_key top_keys[] = {
 	{"x-swarm-preview", TYPE_OBJECT, SUBSECTION(preview),
 	 NOTE("extension: what the project's previews get; only the deployed value counts")},
 	{"x-swarm-risks", TYPE_TEXT, NORMALIZE(normalize_risks), NULLABLE,
-	 NOTE("extension: has no effect, because a risk always stops a deploy that has no yes")},
+	 NOTE("extension: has no effect, because a risk always stops a deploy that is not "
+	      "confirmed")},
 };
 
 const struct schema_section schema_top_level = {"top level", top_keys, SW_COUNT(top_keys),

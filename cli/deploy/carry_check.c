@@ -131,12 +131,12 @@ static int check_room(const struct carry_check *check, const Pb__CarryList *carr
 		return sw_fail(err, SW_EFULL,
 			       "%sthe files to copy take %s%s, and %s has room for %s. "
 			       "Nothing was changed: free some space there, and %s again",
-			       prefix, needed.is_partial ? "over " : "", needed_text, node->node,
-			       room_text, check->cause != NULL ? "deploy" : "try");
+			       prefix, needed.is_partial ? "more than " : "", needed_text,
+			       node->node, room_text, check->cause != NULL ? "deploy" : "try");
 	if (needed.is_partial)
 		reporter_warn(out,
-			      "%snot all files could be measured, so they may not fit. They "
-			      "take over %s, and %s has room for %s",
+			      "%snot all files could be measured, so they may not fit. They take "
+			      "more than %s, and %s has room for %s",
 			      prefix, needed_text, node->node, room_text);
 	return 0;
 }
@@ -233,7 +233,7 @@ int carry_check_list(const struct carry_check *check, const Pb__CarryList *carri
 	}
 	if (!replaces_files || !check->may_ask)
 		return 0;
-	return question_confirm(check->out, &(struct question){"Copy the files all the same?"},
+	return question_confirm(check->out, &(struct question){"Copy the files anyway?"},
 				"nothing was changed", err);
 }
 

@@ -176,12 +176,11 @@ static int check_no_namesake(const Pb__NodeAdoptReply *r, const char *name, stru
 
 	if (!sw_strv_has(projects, name))
 		return 0;
-	return sw_fail(
-		err, SW_EPRECOND,
-		"Docker on %s runs %s. A second one here would start without its data, and take "
-		"over its ports: "
-		"move it with \"swarmctl adopt %s\", or add --beside-docker to start one anyway",
-		r->node, name, name);
+	return sw_fail(err, SW_EPRECOND,
+		       "Docker on %s runs %s. A second one here would start without its data, and "
+		       "capture its ports: move it with \"swarmctl adopt %s\", or add "
+		       "--beside-docker to start one anyway",
+		       r->node, name, name);
 }
 
 static void warn_about_empty_volumes(struct client *c, const struct reporter *out,

@@ -131,7 +131,7 @@ int preview_wait_until_gone(struct client *c, const struct reporter *out, const 
 		}
 		if (waited_ms >= (timeout_ms ?: REMOVAL_TIMEOUT_MS))
 			return sw_fail(err, SW_ETIMEOUT,
-				       "%s is still being removed%s%s; that goes on by itself",
+				       "%s is still being removed%s%s; that continues by itself",
 				       stack, row->n_awaited_nodes > 0 ? " from " : "",
 				       row->n_awaited_nodes > 0 ? row->awaited_nodes[0] : "");
 		/* So the wait ends at most a twentieth too late. */

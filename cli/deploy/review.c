@@ -203,10 +203,10 @@ static void record_verdict(Pb__RiskTerms *terms, const struct news *news, enum v
 
 static enum verdict ask(const struct review *r, const struct news *news)
 {
-	struct question question = {"Go on all the same?"};
+	struct question question = {"Continue anyway?"};
 
 	if (count_carriable(r->terms, news) > 0) {
-		question.text = "Go on?";
+		question.text = "Continue?";
 		question.third_answer = "carry";
 		question.choices =
 			"[c]arry the data to its new place first, [y]es without it, [N]o:";

@@ -94,7 +94,7 @@ static int fail_as_late(const Pb__GroupBackup *run, struct sw_error *err)
 {
 	if (*run->awaits != 0)
 		return sw_fail(err, SW_EPRECOND, "it is still waiting for %.200s", run->awaits);
-	return sw_fail(err, SW_EPRECOND, "it has not ended in time, and goes on");
+	return sw_fail(err, SW_EPRECOND, "it has not ended in time, and is still running");
 }
 
 static int fail_as_overtaken(const struct backing_up *b, const Pb__VolumeStatusReply *s,

@@ -70,8 +70,8 @@ static int wait_for_disk(struct waiting *waiting, const Pb__VolumePolicy *p, uin
 			break;
 		if (is_busy && waited_ms > timeout_ms)
 			return sw_fail(err, SW_ETIMEOUT,
-				       "%.100s is not on its synchronous disk yet; the work goes "
-				       "on (swarmctl volume ls)",
+				       "%.100s is not on its synchronous disk yet; the work "
+				       "continues (swarmctl volume ls)",
 				       name);
 		if (must_announce && is_busy) {
 			fprintf(reporter_progress(waiting->out),

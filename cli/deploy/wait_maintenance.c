@@ -69,7 +69,7 @@ static void report(const struct reporter *out, const struct maintenance_change *
 		reporter_warn(out, "no route of %s is served now: see \"swarmctl http ls\"",
 			      change->service);
 	if (change->page == NULL && a != NULL && a->maintenance != NULL)
-		reporter_warn(out, "a restore goes on showing the page until %s is back",
+		reporter_warn(out, "a restore keeps showing the page until %s is back",
 			      change->service);
 	fprintf(out->out, "The maintenance page of %s is %s.\n", change->service, state);
 }

@@ -131,8 +131,8 @@ static int report(struct client *c, const struct reporter *out, const struct pro
 			fprintf(out->err, "Removed image %s (%.19s)\n", name, image->image_id);
 		else if (name != NULL)
 			fprintf(out->err,
-				"Kept image %s (%.19s): a node still has it for a service, a "
-				"rollback or another tag\n",
+				"Did not remove image %s (%.19s): a node still has it for a "
+				"service, a rollback or another tag\n",
 				name, image->image_id);
 	}
 	return rc;

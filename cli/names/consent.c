@@ -17,7 +17,7 @@ int consent_ask(struct cli *cli, char *const *names, bool is_pinned, struct sw_e
 {
 	sw_auto(sw_buf) struct sw_buf list = SW_BUF_INIT(NAMES_BYTES_MAX);
 	const char *context = cli_selected_context(cli);
-	const struct question question = {"Go on?", .is_beside_data = reads_standard_input(cli),
+	const struct question question = {"Continue?", .is_beside_data = reads_standard_input(cli),
 					  .ignores_yes = true};
 
 	for (char *const *name = names; *name != NULL; name++)
@@ -29,7 +29,8 @@ int consent_ask(struct cli *cli, char *const *names, bool is_pinned, struct sw_e
 			sw_buf_str(&list));
 	if (question_ask(cli_reporter(cli), &question) == ANSWER_YES)
 		return 0;
-	return sw_fail(err, SW_ECANCELED, "nothing was changed. To go on, write the full name: %s",
+	return sw_fail(err, SW_ECANCELED,
+		       "nothing was changed. To continue, write the full name: %s",
 		       sw_buf_str(&list));
 }
 
@@ -38,7 +39,7 @@ int consent_to_namesake(struct cli *cli, const char *word, const char *full_name
 {
 	sw_autofree char *option =
 		context != NULL ? sw_asprintf(" (with --context %s)", context) : NULL;
-	const struct question question = {"Go on?", .is_beside_data = reads_standard_input(cli)};
+	const struct question question = {"Continue?", .is_beside_data = reads_standard_input(cli)};
 
 	cli_warn("this command uses what is really called %s, not this project's %s; for the "
 		 "project's, write %s%s",

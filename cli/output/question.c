@@ -171,7 +171,7 @@ enum answer question_ask(const struct reporter *out, const struct question *q)
 int question_refuse(const struct reporter *out, const char *outcome, struct sw_error *err)
 {
 	set_exit_status(out);
-	return sw_fail(err, SW_ECANCELED, "%s. To go on all the same, add --yes", outcome);
+	return sw_fail(err, SW_ECANCELED, "%s. To continue anyway, add --yes", outcome);
 }
 
 int question_confirm(const struct reporter *out, const struct question *q, const char *outcome,

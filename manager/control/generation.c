@@ -223,7 +223,7 @@ int ctl_find_generation(const struct store *store, const Pb__Stack *stack, uint6
 	if (g == NULL)
 		return sw_fail(err, SW_ENOTFOUND,
 			       "stack %s has no generation %" PRIu64 ": the current one is %" PRIu64
-			       ", and only the last %d are kept",
+			       ", and only the last %d are retained",
 			       stack->name, generation, stack->generation, GENERATIONS_KEPT);
 	return 0;
 }

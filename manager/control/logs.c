@@ -154,7 +154,7 @@ static void report_missing_lines(struct source *src, const char *reason)
 		return;
 	src->notice_sent = true;
 	if (src->n_tasks == 0)
-		snprintf(text, sizeof text, "%.220s: any logs that it has kept are missing",
+		snprintf(text, sizeof text, "%.220s: any logs that it has retained are missing",
 			 reason);
 	else
 		snprintf(text, sizeof text, "%.220s: the logs of %zu task%s are missing", reason,

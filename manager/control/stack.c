@@ -270,7 +270,7 @@ static int take_awaited_release(struct deployment *d, struct sw_error *err)
 	if (r->operation_id == 0)
 		return one_change_check_stack(d->tx, d->stack_id, err);
 	if (d->control->writer != NULL && d->control->writer->is_scoped)
-		return sw_fail(err, SW_EDENIED, "only a full operator can go on with a restore");
+		return sw_fail(err, SW_EDENIED, "only a full operator can continue a restore");
 	return joint_restore_take_release(d->tx, d->spec->name, r->operation_id, err);
 }
 

@@ -99,10 +99,9 @@ char *claims_offer_versions(const struct store *s, const Pb__VolumeGroup *g, con
 	sw_autofree char *promote = tie_command("promote", name),
 			 *adopt = tie_command("adopt", name);
 
-	return sw_asprintf(
-		"%s has later writes. To go on with those, run: %s. To go on with the older "
-		"data, run: %s %s. Either way, the other copy is kept",
-		name_node(s, g->ahead_id), promote, adopt, name_node(s, g->primary_id));
+	return sw_asprintf("%s has later writes. To continue with those, run: %s. To continue with "
+			   "the older data, run: %s %s. Either way, the other copy is kept",
+			   name_node(s, g->ahead_id), promote, adopt, name_node(s, g->primary_id));
 }
 
 char *claims_name_after_take_over(const struct store_tx *tx, const char *stack,

@@ -46,9 +46,8 @@ static char *advise(const struct loss *l)
 			"stack, --prune) and --carry %s=%s",
 			l->heir, l->place->service, from, to);
 	if (l->keeper != NULL)
-		return sw_asprintf("the service %s goes on using them; to carry them along, change "
-				   "that service "
-				   "in the same deploy",
+		return sw_asprintf("the service %s continues to use them; to carry them along, "
+				   "change that service in the same deploy",
 				   l->keeper);
 	if (l->is_guess && l->can_carry && !l->has_rival)
 		return sw_asprintf(
@@ -147,7 +146,7 @@ void loss_report_for_one_off(struct data_review *r, const struct loss *l)
 		return;
 	/* Mounting the data again is no advice, since the command may start a second database on it. */
 	char *advice =
-		sw_strdup("if you chose other data on purpose, as with -v, go on: those files "
+		sw_strdup("if you chose other data on purpose, as with -v, continue: those files "
 			  "stay as they are. Otherwise, deploy the service first and carry them");
 
 	review_add_risk(r, (struct risk){PB__RISK_KIND__RISK_HIDDEN_DATA, l->heir, l->from,

@@ -28,7 +28,7 @@ void replaced_data_judge(struct data_review *r, const Pb__VolumeCopy *from, cons
 	risk.owned_text = sw_asprintf(
 		"service %s has written to \"%s\", and a copy of \"%s\" replaces those files",
 		s->spec->name, destination, original);
-	risk.owned_advice = sw_strdup("to go on with those files, deploy without --carry and "
+	risk.owned_advice = sw_strdup("to continue with those files, deploy without --carry and "
 				      "--carry-data. Otherwise they are set aside as kept data");
 	review_add_risk(r, risk);
 }

@@ -155,11 +155,10 @@ int review_refuse_certain(const struct data_review *r, struct sw_error *err)
 		const Pb__Risk *risk = r->report->risks[i];
 
 		if (risk_needs_no_facts(risk->kind) && !risk->is_guess)
-			return sw_fail(
-				err, SW_EPRECOND,
-				"nothing was changed: %.250s. To go on all the same, make this "
-				"change with swarmctl, and add --yes",
-				risk->text);
+			return sw_fail(err, SW_EPRECOND,
+				       "nothing was changed: %.250s. To continue anyway, make this "
+				       "change with swarmctl, and add --yes",
+				       risk->text);
 	}
 	return 0;
 }

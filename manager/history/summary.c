@@ -116,12 +116,13 @@ int summary_new(const struct store *store, const Pb__HistoryRequest *request, in
 	struct summary *s;
 
 	if ((unsigned)request->kind >= HISTORY_N_KINDS)
-		return sw_fail(err, SW_EINVAL, "history is kept for services, routes and nodes");
+		return sw_fail(err, SW_EINVAL,
+			       "history is recorded for services, routes and nodes");
 	if (request->n_names > HISTORY_SUBJECTS_MAX)
 		return sw_fail(err, SW_EINVAL, "expected at most %d names, found %zu",
 			       HISTORY_SUBJECTS_MAX, request->n_names);
 	if (until_ms <= oldest_ms)
-		return sw_fail(err, SW_EINVAL, "history is kept for 30 days: choose a later time");
+		return sw_fail(err, SW_EINVAL, "history covers 30 days: choose a later time");
 	if (until_ms <= since_ms)
 		return sw_fail(err, SW_EINVAL,
 			       "the span must begin in the past, and before it ends");
@@ -477,7 +478,7 @@ static void add_notices(const struct summary *s, Pb__HistoryReply *reply)
 		msg_add_str(&reply->notices, &reply->n_notices, more);
 	if (s->is_shortened)
 		msg_add_str(&reply->notices, &reply->n_notices,
-			    "history is kept for 30 days: the span begins there");
+			    "history covers 30 days: the span begins there");
 	if (s->table.is_cut)
 		msg_add_str(&reply->notices, &reply->n_notices,
 			    "there are too many to show them all: ask for some by name");

@@ -107,7 +107,7 @@ static void add_reset_event(struct store_tx *tx, const Pb__Task *t)
 	events_add(tx, &rand,
 		   &(struct event){"task", "reset", t->id, name,
 				   "it failed again after a restart, so its files were reset; its "
-				   "volumes were kept"});
+				   "volumes are intact"});
 }
 
 /*

@@ -380,15 +380,16 @@ static void suggest_promotion(const struct home_node *h, struct sw_buf *b)
 
 	if (group_has_complete_half(g))
 		sw_buf_addf(b,
-			    "If its standby does not take over, \"swarmctl status\" says why. To "
-			    "go on from it anyway, run: %s. ",
+			    "If it does not fail over to its standby, \"swarmctl status\" says "
+			    "why. To promote the standby anyway, run: %s. ",
 			    promote);
 	else if (h->can_promote && *group_policy(g)->standby_project != 0)
-		sw_buf_addf(b,
-			    "To go on from the project's standby, run: swarmctl stack promote %s. ",
-			    g->policy->standby_project);
+		sw_buf_addf(
+			b,
+			"To continue from the project's standby, run: swarmctl stack promote %s. ",
+			g->policy->standby_project);
 	else if (h->can_promote)
-		sw_buf_addf(b, "To go on from %s, run: %s. ",
+		sw_buf_addf(b, "To continue from %s, run: %s. ",
 			    standby != NULL && standby->instant_ms != 0
 				    ? "its standby"
 				    : "an older copy on another node",
@@ -404,7 +405,7 @@ static void suggest_promotion(const struct home_node *h, struct sw_buf *b)
 			"restore %s. To restore only this, run: %s. ",
 			backup->project, restore);
 	else if (backup->instant_ms != 0)
-		sw_buf_addf(b, "To go on from a backup, run: %s. ", restore);
+		sw_buf_addf(b, "To continue from a backup, run: %s. ", restore);
 }
 
 /* Returns the commands that help a task whose data is out of reach. The caller frees the result. */
@@ -431,7 +432,7 @@ static char *describe_newer_data(const struct sched *s, const struct home_node *
 	sw_autofree char *command = tie_command(is_live ? "adopt" : "promote", h->volume);
 
 	if (is_live)
-		return sw_asprintf("%s has newer data on %s. To go on with it, run: %s %s",
+		return sw_asprintf("%s has newer data on %s. To continue with it, run: %s %s",
 				   h->subject, hostname, command, hostname);
 	return sw_asprintf("%s has newer data on another node, and %s has a mirror of it. If that "
 			   "node is lost, run: %s",

@@ -62,7 +62,8 @@ void explain_resources(const struct task_group *g, const struct node_info *n, st
 			    b->len > 0 ? "; " : "", requested->memory >> 20,
 			    saturating_sub(memory, taken_memory) >> 20, memory >> 20);
 	if (b->len > 0 && kept.nano_cpus + kept.memory > 0)
-		sw_buf_addf(b, " (%.2f CPUs and %" PRIu64 " MiB are kept for a failover of %s%s)",
+		sw_buf_addf(b,
+			    " (%.2f CPUs and %" PRIu64 " MiB are reserved for a failover of %s%s)",
 			    (double)kept.nano_cpus / 1e9, kept.memory >> 20, kept.service,
 			    kept.has_others ? " and others" : "");
 	(void)sched_generic_resources_fit(n, requested, b);

@@ -192,7 +192,7 @@ void holders_suggest_adoption(const struct sched *s, const char *name, uint64_t 
 			sw_buf_add_str(b, "That host has joined again, with the data. ");
 		else
 			add_claimants(&c, 0, b);
-		sw_buf_addf(b, "To go on with %s, run: %s %s. ",
+		sw_buf_addf(b, "To continue with %s, run: %s %s. ",
 			    next_claimant(&c, 0, n) == NULL ? "it" : "one copy", adopt,
 			    next_claimant(&c, 0, n) == NULL ? n->description->hostname : "NODE");
 	} else if ((n = holders_find_namesake(s, home_id)) != NULL) {
@@ -277,7 +277,7 @@ static void describe_spare(const struct check *c, const char *subject, struct sw
 	kept = sw_asprintf("%s%.40s", c->name, item->kept_suffix);
 	sw_autofree char *argument = tie_quote(kept);
 
-	sw_buf_addf(b, "To go on from that, run: %s %s --from %s. ", adopt,
+	sw_buf_addf(b, "To continue from that, run: %s %s --from %s. ", adopt,
 		    n->description->hostname, argument);
 }
 
@@ -294,11 +294,12 @@ static void describe_obstacle(const struct check *c, const Pb__Node *home, struc
 		sw_autofree char *adopt = tie_command("adopt", c->name);
 
 		if ((other = find_newer(c, home)) != NULL)
-			sw_buf_addf(
-				b,
-				"%s has newer data on %s than on %s. To go on with it, run: %s %s",
-				subject, other->description->hostname, home->description->hostname,
-				adopt, other->description->hostname);
+			sw_buf_addf(b,
+				    "%s has newer data on %s than on %s. To continue with it, run: "
+				    "%s %s",
+				    subject, other->description->hostname,
+				    home->description->hostname, adopt,
+				    other->description->hostname);
 		return;
 	}
 	if ((home == NULL || !has_record(c->tx, c->name, home_id)) &&
@@ -351,11 +352,10 @@ static void describe_take_over(const struct check *c, struct sw_buf *b)
 			    held_data_epoch(held_data_find(newest, copy)))
 			newest = n;
 	if (newest != NULL && copies_next(c->tx, copy, &(struct copy_iter){0}) == NULL)
-		sw_buf_addf(
-			b,
-			"its directory \"%s\" has been taken over. To go on with the copy, run: %s "
-			"%s. To return to the original, run: %s",
-			c->name, adopt, newest->description->hostname, forget);
+		sw_buf_addf(b,
+			    "its directory \"%s\" has been copied into the stack. To continue with "
+			    "the copy, run: %s %s. To return to the original, run: %s",
+			    c->name, adopt, newest->description->hostname, forget);
 }
 
 /* The node's latest report may be in this very pass, along with the end of the slot's last task. */

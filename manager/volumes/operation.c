@@ -377,8 +377,8 @@ char *operation_find_obstacle(struct group_view *v)
 				   *g->problem != 0 ? g->problem : "another node has newer data");
 	if (group_view_has_reached(v, g->state_ms + (is_closing ? CLOSING_MAX_MS : COPYING_MAX_MS)))
 		return sw_strdup(is_closing ? "stopping the tasks and copying the last changes "
-					      "took over 30 minutes"
-					    : "copying took over 48 hours");
+					      "took more than 30 minutes"
+					    : "copying took more than 48 hours");
 	return NULL;
 }
 

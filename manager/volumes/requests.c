@@ -201,8 +201,8 @@ static int check_primary_can_serve(const struct store *s, const Pb__VolumeGroup 
 		return 0;
 	if (row_disk_has_failed(s, g->primary_id))
 		return sw_fail(err, SW_EPRECOND,
-			       "the disk of its node, %s, has failed: repair that, or go on with "
-			       "\"swarmctl volume promote\", \"restore\" or \"forget\"",
+			       "the disk of its node, %s, has failed: repair that, or continue "
+			       "with \"swarmctl volume promote\", \"restore\" or \"forget\"",
 			       row_node_name(s, g->primary_id));
 	return sw_fail(err, SW_EPRECOND, "its node, %s, %s%s", row_node_name(s, g->primary_id),
 		       g->newer != NULL   ? "may not have its newest data (swarmctl status)"
@@ -365,15 +365,14 @@ static void end_doubt(struct store_tx *tx, Pb__VolumeGroup *g, const Pb__VolumeP
 
 	reply->node_id = g->primary_id;
 	if (r->confirmed_node_id != g->primary_id) {
-		reply->question =
-			sw_asprintf("%s is out of reach, and may have taken over at a "
-				    "time that the managers have "
-				    "forgotten. If it returns, what it has is kept.\nGo "
-				    "on with the data on %s?",
-				    g->sync->standby == NULL && !g->sync->primary->is_stranger
-					    ? row_node_name(s, g->sync->standby_id)
-					    : "Another node",
-				    row_node_name(s, g->primary_id));
+		reply->question = sw_asprintf(
+			"%s is out of reach, and may have become the primary in a failover that "
+			"the managers have forgotten. If it returns, its data is kept.\n"
+			"Continue with the data on %s?",
+			g->sync->standby == NULL && !g->sync->primary->is_stranger
+				? row_node_name(s, g->sync->standby_id)
+				: "Another node",
+			row_node_name(s, g->primary_id));
 		return;
 	}
 	if (g->sync->primary->is_stranger)

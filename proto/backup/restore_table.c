@@ -96,7 +96,7 @@ static int refuse_undone(const struct chooser *c, struct sw_error *err)
 		return err->code;
 	return sw_fail(err, SW_ENOTFOUND,
 		       "each backup of %s has data that an undo has set aside. To restore the last "
-		       "one all the same, add \"--snapshot %.8s\"",
+		       "one anyway, add \"--snapshot %.8s\"",
 		       c->wish.volume, last->id);
 }
 

@@ -360,10 +360,9 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		{"long-pause", ABOUT_VOLUME, SEVERITY(NOTICE), KEY_BY_PHRASE,
 		 .title = "{VOLUME} needs a long pause for each backup or standby update",
 		 .next_step = "",
-		 .cause =
-			 "Reading the files that keep changing takes over half of x-max-pause, or "
-			 "over 2.5 s if that is not set. Once it takes longer than a copy's limit, "
-			 "that copy can't be made.",
+		 .cause = "Reading the files that keep changing takes more than half of "
+			  "x-max-pause, or more than 2.5 s if that is not set. Once it takes "
+			  "longer than a copy's limit, that copy can't be made.",
 		 .remedy = "Raise x-max-pause, or move the node's data to xfs or btrfs, where the "
 			   "pause does not grow with a file's size.",
 		 .is_remark = true},
@@ -377,7 +376,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .remedy = "Bring its node back, or provide another node for it."},
 	[PROBLEM_SYNC_NO_TAKEOVER] =
 		{"sync-no-takeover", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
-		 .title = "{VOLUME} is out of service, and no standby has taken over",
+		 .title = "{VOLUME} is out of service, and has not failed over",
 		 .next_step = "swarmctl volume promote {VOLUME}",
 		 .cause = "The primary is lost, and the standby may lack writes or cannot run the "
 			  "tasks.",
@@ -397,7 +396,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		 .remedy = "Check the data. The other copy is kept as another volume."},
 	[PROBLEM_SYNC_CANNOT_TAKE_OVER] =
 		{"sync-cannot-take-over", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
-		 .title = "{VOLUME} has a standby that could not take over",
+		 .title = "{VOLUME} has a standby that is not ready for a failover",
 		 .next_step = "swarmctl volume inspect {VOLUME}",
 		 .cause = "The node of the standby could not run the tasks if the primary failed "
 			  "now.",
@@ -412,7 +411,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		{"sync-lacks-image", ABOUT_VOLUME, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "{VOLUME} has a standby that lacks an image of its tasks",
 		 .next_step = "swarmctl volume inspect {VOLUME}",
-		 .cause = "The node of the standby could not get an image that a takeover needs.",
+		 .cause = "The node of the standby could not get an image that a failover needs.",
 		 .remedy = "Remove the error that the report names, which is often a login for the "
 			   "registry."},
 	[PROBLEM_SYNC_FEW_MANAGERS] = {"sync-few-managers", ABOUT_VOLUME, SEVERITY(FAILING),
@@ -440,8 +439,8 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		{"kept-state-failed", ABOUT_TARGET, SEVERITY(FAILING), KEY_BY_PHRASE,
 		 .title = "The backup target {TARGET} has not got the cluster's latest state",
 		 .next_step = "swarmctl backup-target ls",
-		 .cause =
-			 "The state of the cluster could not be written to a target that keeps it.",
+		 .cause = "The state of the cluster could not be written to a target that has "
+			  "--keep-cluster.",
 		 .remedy = "Remove the error that the report names. The managers keep trying."},
 	[PROBLEM_KEPT_STATE_LATE] =
 		{"kept-state-late", ABOUT_TARGET, SEVERITY(FAILING), KEY_BY_PHRASE,
@@ -588,7 +587,7 @@ const struct problem_row problem_rows[N_PROBLEM_IDS] = {
 		{"manager-faulty", ABOUT_NODE, SEVERITY(QUORUM), KEY_BY_TITLE,
 		 .title = "{NODE} cannot store changes ({WHAT})",
 		 .next_step = "swarmctl explain {NODE}",
-		 .cause = "One manager cannot write its log, but the others go on.",
+		 .cause = "One manager cannot write its log, but the others continue.",
 		 .remedy = "Follow the advice in the report before a second manager fails."},
 	[PROBLEM_MANAGERS_UNREACHABLE] =
 		{"managers-unreachable", ABOUT_CLUSTER, SEVERITY(QUORUM), KEY_BY_TITLE,

@@ -14,7 +14,7 @@
 #define DATA_MARK_LABEL "swarm.data:" /* followed by the mount's clean target */
 /** A sentence for advice, without its period. */
 #define SCRATCH_HINT \
-	"A mount that has \"" DATA_MARK_KEY ": disposable\" is left behind without a question"
+	"A mount that has \"" DATA_MARK_KEY ": disposable\" is left behind without a prompt"
 
 enum data_mark {
 	DATA_SHARED,  /* many-writers: several tasks can write to the files at once */

@@ -216,7 +216,7 @@ static int carry_locked(struct rt_op *op, const struct rt_hidden *h, bool in_use
 	if (rc == SW_EEXIST || (rc != 0 && op->kind == RT_OP_CREATE)) {
 		free(op->notice);
 		op->notice = sw_asprintf("an earlier release put the data of %s in volume %s; it "
-					 "is kept there, because copying it is not safe",
+					 "stays there, because copying it is not safe",
 					 h->target, name);
 		sw_warn("data stays in a hidden volume", SW_STR("volume", name),
 			SW_STR("instead_of", h->place));

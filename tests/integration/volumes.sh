@@ -184,7 +184,7 @@ check "its task runs" within 30 has_running_tasks n1 changing 1
 check "it writes data" write_file changing /x/saved kept
 check "an update removes the mount" ctl n1 service update --yes --mount-rm /x changing
 check "'volume rm' names the way to delete what only the service's history holds" \
-	output_matches 'kept in its service.s history.*"swarmctl volume rm --node n2 given_up"' not ctl n1 volume rm given_up
+	output_matches 'remains in its service.s history.*"swarmctl volume rm --node n2 given_up"' not ctl n1 volume rm given_up
 check "the refusal has kept the data" output_is kept cat "$(data_dir n2 given_up)/saved"
 check "the advice works" output_matches "^given_up$" ctl n1 volume rm --node n2 given_up
 check "the data is gone" test ! -e "$(data_dir n2 given_up)"

@@ -109,7 +109,7 @@ static void silence_changes_nothing(void **state)
 	(void)state;
 	begin(&s, DEPLOY, CLUSTER("") HELD(RISK("1", "db is hidden")) APPLIED);
 	stay_silent(&s);
-	expect(&s, "nothing was changed. To go on all the same, add --yes");
+	expect(&s, "nothing was changed. To continue anyway, add --yes");
 	assert_int_equal(end(&s), 7);
 	assert_int_equal(count_requests("StackApply"), 1);
 }

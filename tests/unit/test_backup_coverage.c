@@ -590,7 +590,7 @@ static void a_copy_needs_all_writers_and_ends_with_a_rollback(void **state)
 	deploy(before);
 	start_tasks(false);
 	assert_int_equal(deploy_by(apply_and_carry, "shop", half), SW_EPRECOND);
-	assert_contains(w->err.msg, "shop_b would go on using it");
+	assert_contains(w->err.msg, "shop_b would continue to use it");
 	assert_int_equal(deploy_by(apply_and_carry, "shop", after), 0);
 	assert_true(member_awaits_copy(only_group()->members[0]));
 	assert_string_equal(only_group()->members[0]->copy_from, "old");

@@ -177,12 +177,13 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 	cli_append_man_page(&b);
 	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n.TP\n0\nSuccess"));
 	assert_true(sw_ends_with(
-		b.data, ".TP\n3\nThe command timed out, or a deploy could not check a tag\n"
-			".TP\n4\nNo manager or agent could be reached\n"
-			".TP\n5\nAn update failed and was paused\n"
-			".TP\n6\nAn update failed and was rolled back\n"
-			".TP\n7\nNothing was changed, because the command needs a yes (--yes)\n"
-			".TP\n130\nThe command was interrupted\n"));
+		b.data,
+		".TP\n3\nThe command timed out, or a deploy could not check a tag\n"
+		".TP\n4\nNo manager or agent could be reached\n"
+		".TP\n5\nAn update failed and was paused\n"
+		".TP\n6\nAn update failed and was rolled back\n"
+		".TP\n7\nNothing was changed, because the command needs confirmation (--yes)\n"
+		".TP\n130\nThe command was interrupted\n"));
 }
 
 static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
@@ -192,14 +193,15 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 	(void)state;
 	cli_append_help(NULL, &b);
 	assert_true(sw_ends_with(
-		b.data, "  3    The command timed out, or a deploy could not check a tag\n"
-			"  4    No manager or agent could be reached\n"
-			"  5    An update failed and was paused\n"
-			"  6    An update failed and was rolled back\n"
-			"  7    Nothing was changed, because the command needs a yes (--yes)\n"
-			"  130  The command was interrupted\n\n"
-			"Run 'swarmctl COMMAND --help' for more information on a "
-			"command.\n"));
+		b.data,
+		"  3    The command timed out, or a deploy could not check a tag\n"
+		"  4    No manager or agent could be reached\n"
+		"  5    An update failed and was paused\n"
+		"  6    An update failed and was rolled back\n"
+		"  7    Nothing was changed, because the command needs confirmation (--yes)\n"
+		"  130  The command was interrupted\n\n"
+		"Run 'swarmctl COMMAND --help' for more information on a "
+		"command.\n"));
 }
 
 static void only_the_table_format_aligns_columns(void **state)

@@ -123,7 +123,8 @@ static void a_carry_over_written_data_is_a_risk(void **state)
 	up(DB("va"));
 	assert_string_equal(plan("carry_data: true", DB("vb")), "");
 	up(DB("vb"));
-	assert_has(plan("carry_data: true", DB("vb")), "replaces-data: to go on with those files");
+	assert_has(plan("carry_data: true", DB("vb")),
+		   "replaces-data: to continue with those files");
 }
 
 static void a_carry_by_hand_names_the_image_that_wrote_the_files(void **state)

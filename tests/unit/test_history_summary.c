@@ -320,7 +320,7 @@ static void steps_fit_the_span(void **state)
 		assert_int_equal(summary_request(summary)->coarse, cases[i].coarse);
 		assert_string_equal(finish(""),
 				    cases[i].ago_ms > 30 * DAY
-					    ? "history is kept for 30 days: the span begins there"
+					    ? "history covers 30 days: the span begins there"
 					    : "");
 		assert_int_equal(reply->step_ms, cases[i].step_ms);
 		assert_int_equal(reply->n_steps, cases[i].n_steps);
@@ -333,9 +333,9 @@ static void a_bad_request_is_refused(void **state)
 		Pb__HistoryRequest request;
 		const char *message;
 	} cases[] = {
-		{{.kind = 3}, "history is kept for services, routes and nodes"},
+		{{.kind = 3}, "history is recorded for services, routes and nodes"},
 		{{.n_names = 501}, "expected at most 500 names, found 501"},
-		{{.until_ms = INT64_MIN}, "history is kept for 30 days: choose a later time"},
+		{{.until_ms = INT64_MIN}, "history covers 30 days: choose a later time"},
 		{{.since_ms = INT64_MAX}, "the span must begin in the past, and before it ends"},
 	};
 	struct sw_error err;

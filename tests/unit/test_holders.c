@@ -247,11 +247,11 @@ static void a_workers_claim_makes_a_task_wait_until_it_is_adopted(void **state)
 	report(w, 3, "db uploads", 0, 0);
 	put_service(w, "app", "db uploads", NULL);
 	expect_wait(w, "app",
-		    "would start empty, but n3 has data under that name. To go on with it, "
-		    "run: swarmctl volume adopt db n3");
+		    "would start empty, but n3 has data under that name. To continue with it, run: "
+		    "swarmctl volume adopt db n3");
 	assert_int_equal(adopt(w, "db", "n2", "", ""), SW_ENOTFOUND);
 	expect_text(w->err.msg, "n2 has no data as db");
-	assert_int_equal(adopt(w, "db", "", "", "uploads as n3 has it"), 0);
+	assert_int_equal(adopt(w, "db", "", "", "uploads as it is on n3"), 0);
 	assert_int_equal(newest_task(w, "app")->node_id, 3);
 	assert_int_equal(group_of(w, "db")->n_members, 2);
 }
@@ -316,8 +316,8 @@ static void the_last_copy_of_a_forgotten_volume_is_offered_unless_it_was_removed
 	report(w, 3, "db+ db.kept-1", 0, 0);
 	put_service(w, "db", "db", NULL);
 	expect_wait(w, "db",
-		    "n3 has an older copy. To go on from that, run: swarmctl volume adopt db "
-		    "n3 --from db.kept-1");
+		    "n3 has an older copy. To continue from that, run: swarmctl volume adopt db n3 "
+		    "--from db.kept-1");
 	assert_int_equal(adopt(w, "db", "n3", "db.kept-1", "db.kept-1 on n3 becomes db"), 0);
 	assert_int_equal(newest_task(w, "db")->node_id, 3);
 
@@ -375,7 +375,7 @@ static void a_later_epoch_elsewhere_outranks_the_recorded_copy(void **state)
 	put_service(w, "db", "db", NULL);
 	run_tasks(w);
 	expect_wait(w, "db", "has newer data on n3 than on n2");
-	assert_int_equal(adopt(w, "db", "n3", "", "What they have on n2 is kept"), 0);
+	assert_int_equal(adopt(w, "db", "n3", "", "The current data on n2"), 0);
 	assert_int_equal(group_of(w, "db")->members[0]->lineage, 77);
 	assert_int_equal(group_of(w, "db")->members[0]->epoch, 5);
 	assert_true(group_find_mirror(group_of(w, "db"), 2)->was_primary);
@@ -468,7 +468,7 @@ static void an_adoption_keeps_what_each_member_had_on_its_own_node(void **state)
 	report(w, 1, "db uploads", 0, 0);
 	put_service(w, "app", "db uploads", NULL);
 	assert_int_equal(
-		adopt(w, "uploads", "n1", "", "db as n1 has it. What they have on n2 is kept"), 0);
+		adopt(w, "uploads", "n1", "", "db as it is on n1. The current data on n2"), 0);
 	assert_true(group_find_mirror(group_of(w, "db"), 2)->was_primary);
 	assert_null(group_find_mirror(group_of(w, "db"), 3));
 }
@@ -486,7 +486,7 @@ static void kept_data_is_put_back_with_what_was_kept_beside_it(void **state)
 			 0);
 	g = group_of(w, "db");
 	assert_string_equal(group_find_member(g, "uploads")->kept_name, "uploads.kept-1");
-	assert_int_equal(adopt(w, "db", "", "db.kept-2", "uploads as n2 has it"), 0);
+	assert_int_equal(adopt(w, "db", "", "db.kept-2", "uploads as it is on n2"), 0);
 	g = group_of(w, "db");
 	assert_int_equal(group_find_member(g, "db")->origin, PB__ORIGIN__ORIGIN_KEPT);
 	assert_int_equal(group_find_member(g, "uploads")->origin, PB__ORIGIN__ORIGIN_FOUND);

@@ -63,7 +63,7 @@ static void a_carry_names_those_who_stay_on_the_original(void **state)
 	deploy_stack("", "tools", SERVICE("tools_backup", READS("/srv/media")));
 	assert_has(deploy_stack("carry_data: true", "shop",
 				SERVICE("shop_app", VOLUME_AT("media", "/m"))),
-		   "tools_backup will go on using /srv/media");
+		   "tools_backup will continue to use /srv/media");
 }
 
 /* Returns the node's item for /srv/site, or NULL. It lasts as long as `list`. */

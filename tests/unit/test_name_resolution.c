@@ -65,7 +65,7 @@ static void *person_run(void *arg)
 
 	for (ssize_t n; (n = read(p->terminal_fd, part, sizeof part)) > 0;) {
 		sw_buf_add(&screen, part, (size_t)n);
-		if (!p->was_asked && strstr(sw_buf_str(&screen), "Go on?") != NULL)
+		if (!p->was_asked && strstr(sw_buf_str(&screen), "Continue?") != NULL)
 			p->was_asked =
 				sw_write_all(p->terminal_fd, p->answer, strlen(p->answer)) == 0;
 	}

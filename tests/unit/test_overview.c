@@ -738,19 +738,19 @@ static void waiting_tasks_show_their_own_message_if_there_is_no_scheduler(void *
 static void a_wait_for_data_offers_its_ways_on_as_choices(void **state)
 {
 	(void)state;
-	put_task(
-		2, 2, 0, NEW_REV,
-		"desired: TASK_RUNNING state: TASK_PENDING message: \"its volume was on a node "
-		"that "
-		"has been removed. If that host has joined again, run: swarmctl volume adopt db "
-		"n1. "
-		"To go on from a backup, run: swarmctl volume restore 'shop:./a. b'. To start with "
-		"an empty volume elsewhere, run: swarmctl volume forget db\"");
+	put_task(2, 2, 0, NEW_REV,
+		 "desired: TASK_RUNNING state: TASK_PENDING message: \"its volume was on a node "
+		 "that "
+		 "has been removed. If that host has joined again, run: swarmctl volume adopt db "
+		 "n1. "
+		 "To continue from a backup, run: swarmctl volume restore 'shop:./a. b'. To start "
+		 "with "
+		 "an empty volume elsewhere, run: swarmctl volume forget db\"");
 	fixture.now_ms += 10000;
 	const Pb__Problem *p = build_reply()->problems[0];
 
 	assert_int_equal(p->n_choices, 2);
-	assert_string_equal(p->choices[0]->label, "To go on from a backup");
+	assert_string_equal(p->choices[0]->label, "To continue from a backup");
 	assert_string_equal(p->choices[0]->command, "swarmctl volume restore 'shop:./a. b'");
 	assert_string_equal(p->choices[1]->label, "To start with an empty volume elsewhere");
 	assert_string_equal(p->choices[1]->command, "swarmctl volume forget db");

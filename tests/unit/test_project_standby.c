@@ -244,12 +244,14 @@ static void the_notice_of_a_pause_names_the_limit_that_holds(void **state)
 	assert_notice("backup { }", 8000, "To accept it, set \"x-max-pause: 120s\"");
 	assert_notice("backup { }", 900000, "To allow more, set \"x-max-pause: 600s\"");
 	assert_notice("backup { } max_pause_ms: 120000", 8000, "none");
-	assert_notice("backup { } max_pause_ms: 9000", 8000, "a copy fails if that takes over 9 s");
-	assert_notice("standby_every_ms: 1000", 8000, "a copy fails if that takes over 5 s");
-	assert_notice("backup { } standby_every_ms: 1000", 8000,
-		      "standby fails if that takes over 5 s. Other backups may take up to 120 s");
+	assert_notice("backup { } max_pause_ms: 9000", 8000,
+		      "a copy fails if that takes more than 9 s");
+	assert_notice("standby_every_ms: 1000", 8000, "a copy fails if that takes more than 5 s");
+	assert_notice(
+		"backup { } standby_every_ms: 1000", 8000,
+		"standby fails if that takes more than 5 s. Other backups may take up to 120 s");
 	assert_notice("backup { before_deploy: true }", 8000,
-		      "the backup before a deploy fails if that takes over 5 s");
+		      "the backup before a deploy fails if that takes more than 5 s");
 }
 
 static void bad_values_are_refused(void **state)
@@ -376,8 +378,9 @@ static void data_without_a_copy_is_named(void **state)
 	lose_data("shop_files");
 	assert_has(promote(""), "has no complete standby on a node that can run its tasks");
 	update_standby("shop_rows", 0);
-	assert_string_equal(promote(""),
-			    "shop_files has no complete standby, so its tasks go on waiting.\n");
+	assert_string_equal(
+		promote(""),
+		"shop_files has no complete standby, so its tasks will keep waiting.\n");
 }
 
 static void a_project_that_is_down_keeps_its_standby(void **state)

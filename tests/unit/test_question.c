@@ -14,7 +14,7 @@ enum { STATUS_OF_STOP = 10 }; /* a child exits with this plus the result of its 
 
 static int ask(unsigned patience_s)
 {
-	const struct question q = {"Go on?", .third_answer = "carry",
+	const struct question q = {"Continue?", .third_answer = "carry",
 				   .choices = "[y]es, [N]o, [c]arry:", .patience_s = patience_s};
 
 	return STATUS_OF_STOP + (int)question_ask(&(struct reporter){stdout, .err = stderr}, &q);
@@ -52,7 +52,7 @@ static void an_answer_is_a_line(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		start(&s, ask_patiently, "");
-		expect(&s, "Go on?");
+		expect(&s, "Continue?");
 		type(&s, rows[i].keys);
 		assert_int_equal(finish_with_answer(&s), rows[i].answer);
 	}
@@ -76,7 +76,7 @@ static void a_signal_ends_the_program_with_the_terminal_restored(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(numbers); i++) {
 		start(&s, ask_patiently, "");
-		expect(&s, "Go on?");
+		expect(&s, "Continue?");
 		assert_int_equal(kill(s.pid, numbers[i]), 0);
 		int status = finish(&s);
 
@@ -121,7 +121,7 @@ static void only_a_person_is_asked(void **state)
 
 static int ask_beside_data(void)
 {
-	const struct question q = {"Go on?", .is_beside_data = true};
+	const struct question q = {"Continue?", .is_beside_data = true};
 	const struct reporter out = {.err = stderr};
 	int terminal = dup(STDERR_FILENO), data[2], master, other_terminal;
 	char text[8];
@@ -148,7 +148,7 @@ static void piped_data_is_not_taken_for_the_answer(void **state)
 
 	(void)state;
 	start(&s, ask_beside_data, "");
-	expect(&s, "Go on?");
+	expect(&s, "Continue?");
 	type(&s, "y\n");
 	assert_int_equal(finish_with_answer(&s), 1);
 }
@@ -197,7 +197,7 @@ static void the_background_is_neither_asked_nor_stopped(void **state)
 	start(&s, run_in_background, "");
 	assert_int_equal(finish_with_answer(&s), ANSWER_NO);
 	start(&s, run_in_foreground, "");
-	expect(&s, "Go on?");
+	expect(&s, "Continue?");
 	type(&s, "\032");
 	assert_int_equal(finish_with_answer(&s), ANSWER_NO);
 }
@@ -247,7 +247,7 @@ static bool connect_input(enum input input)
 
 static int confirm_with_chosen_input(void)
 {
-	const struct question q = {"Go on?", reads_pipe, .patience_s = 1};
+	const struct question q = {"Continue?", reads_pipe, .patience_s = 1};
 	int status = 0;
 	const struct reporter out = {stdout, .err = stderr, .exit_status = &status};
 	struct sw_error err;
@@ -283,7 +283,7 @@ static void without_a_yes_the_status_is_7(void **state)
 
 static int ask_twice(void)
 {
-	const struct question q = {"Go on?", .reads_pipe = true, .patience_s = 1};
+	const struct question q = {"Continue?", .reads_pipe = true, .patience_s = 1};
 	const struct reporter out = {stdout, .err = stderr};
 
 	if (!pipe_in("no\nyes, certainly and by all means\n") ||

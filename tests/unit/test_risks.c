@@ -102,7 +102,7 @@ static void a_pair_needs_data_a_place_and_no_writer(void **state)
 	assert_int_equal(carry("name: uploads to: nowhere"), SW_ENOTFOUND);
 	assert_has(w->err.msg, "no service keeps data in nowhere");
 	assert_int_equal(carry("name: uploads to: va"), SW_EPRECOND);
-	assert_has(w->err.msg, "shop_web would go on using it");
+	assert_has(w->err.msg, "shop_web would continue to use it");
 }
 
 static void a_project_is_renamed_by_carrying_its_data(void **state)
@@ -112,7 +112,7 @@ static void a_project_is_renamed_by_carrying_its_data(void **state)
 	(void)state;
 	up(DB("shop_rows"));
 	assert_has(deploy_with("", "carries { from: shop_rows to: store_rows }", "store", renamed),
-		   "shop_db would go on using it");
+		   "shop_db would continue to use it");
 	down("ref: shop");
 	assert_no_risk(deploy_with("dry_run: true", "", "store", renamed));
 	assert_has(deploy_with("dry_run: true", "former_stacks: shop", "store", renamed),

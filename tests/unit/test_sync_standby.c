@@ -241,7 +241,7 @@ static void left_out_data_is_warned_of(void **state)
 	assert_contains(
 		deploy(SERVICE("db", 1, VOLUME("a") "mounts { type: MOUNT_VOLUME target: \"/x\" } ",
 			       "") SYNC("a", G1)),
-		"the standby of a will not take over by itself once a task has written to data "
+		"a will not fail over to its standby once a task has written to data "
 		"that is left out");
 }
 
@@ -266,14 +266,14 @@ static void room_is_kept_only_against_other_services(void **state)
 		       SERVICE("small", 1, "", RESERVE(G1) ON("n1")));
 	assert_contains(
 		explain_wait("big"),
-		"1024 of 3072 MiB free (0.00 CPUs and 2048 MiB are kept for a failover of db)");
+		"1024 of 3072 MiB free (0.00 CPUs and 2048 MiB are reserved for a failover of db)");
 	assert_int_equal(task_of("small")->node_id, 1);
 	assert_string_equal(alerts_after(0), "");
 	set_disk("");
 	run_until_idle(w);
 	assert_int_equal(task_of("big")->node_id, 2);
 	set_disk(IN_SYNC(""));
-	assert_contains(alerts_after(0), "could not take over: n2 lacks the CPUs or memory");
+	assert_contains(alerts_after(0), "not ready for a failover: n2 lacks the CPUs or memory");
 }
 
 static void the_room_outlasts_a_takeover(void **state)
@@ -328,7 +328,7 @@ static void alerts_give_the_cause(void **state)
 		{"standby_id: 2 state: SYNC_IN_DOUBT",
 		 "that is absent (swarmctl volume promote a)"},
 		{"standby_id: 2 primary { is_broken: true }",
-		 "no standby has taken over: n1 can't use its disk; n2 has no complete copy"},
+		 "has not failed over: n1 can't use its disk; n2 has no complete copy"},
 		{"standby_id: 2 both_until_ms: 1 primary { is_broken: true } standby { content: "
 		 "CONTENT_PAST }",
 		 "n2 may lack the latest writes"},
@@ -342,7 +342,7 @@ static void alerts_give_the_cause(void **state)
 	}
 	set_disk(IN_SYNC(""));
 	EDIT_NODE(2, it->spec->availability = PB__AVAILABILITY__PAUSE);
-	assert_contains(alerts_after(0), "could not take over: n2 is drained or paused");
+	assert_contains(alerts_after(0), "not ready for a failover: n2 is drained or paused");
 	EDIT(Pb__VolumeGroup, PB__KIND__KIND_VOLUME_GROUP, group()->id,
 	     msg_free(&take_ptr(&it->sync)->base));
 	EDIT_NODE(1, (msg_set_str(&it->description->sync->error, "no module"), it->raft_id = 0));
@@ -404,7 +404,7 @@ static void checks_are_stored_and_raise_alerts(void **state)
 	report(1, "is_broken: true checks { tally: 7 went_back: true }");
 	assert_int_equal(group()->sync->audit->primary_tally, 8);
 	assert_contains(alerts_after(0),
-			"\"swarmctl volume adopt a n1\" goes on with that, and a promotion with "
+			"\"swarmctl volume adopt a n1\" continues with that, and a promotion with "
 			"the data on n2. The other copy is kept (swarmctl volume promote a)");
 	EDIT(Pb__VolumeGroup, PB__KIND__KIND_VOLUME_GROUP, group()->id, it->sync->generation = 1);
 	report(2, "checks { forgotten_tally: 0x200000005 }");

@@ -381,7 +381,7 @@ static void test_an_adoption_names_it_too(void **state)
 	assert_int_equal(handle_request(w, ctl_tx_for_volume_adopt, &r, reply), 0);
 	assert_string_equal(
 		strstr(reply->question, "That affects") ?: reply->question,
-		"That affects the stack shop and the stack blog.\nRun the tasks on n1?");
+		"That affects the stack shop and the stack blog.\nSwitch to the data on n1?");
 }
 
 static void test_so_is_one_that_is_down(void **state)

@@ -122,7 +122,7 @@ static void no_undo_is_promised_that_the_records_rule_out(void **state)
 {
 	static const char *const cases[][2] = {
 		{"kind: CHANGE_TAKE_OVER" PIECE("a", ""),
-		 "took over a |  | Swarm never writes to a host path\n"},
+		 "copied a host path to a |  | Swarm never writes to a host path\n"},
 		{"kind: CHANGE_DEPLOY backups { target: gone }",
 		 "backed up first |  | the cluster has no backup target gone\n"},
 		/* As in a cluster that was restored from a target. */

@@ -433,7 +433,7 @@ static const char *describe_stuck_eviction(const struct half *h)
 {
 	if (h->evicted_ms == 0 || sw_mono_ms() - h->evicted_ms < EVICTION_WAIT_MS)
 		return NULL;
-	return "the kernel does not end a write from before the takeover. Drain this node, and "
+	return "the kernel does not end a write from before the failover. Drain this node, and "
 	       "then "
 	       "reset or power-cycle its host: an orderly reboot may hang";
 }

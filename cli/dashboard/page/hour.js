@@ -13,7 +13,7 @@ const PAST_TENSES = {
 	pause: 'paused', active: 'activated', promote: 'promoted', demote: 'demoted', exit: 'exited',
 	begin: 'began', change: 'changed', end: 'ended', backup: 'backed up', restore: 'restored', move: 'moved',
 	kill: 'killed', renew: 'renewed', adopt: 'adopted', upgrade: 'upgraded', recover: 'recovered', purge: 'purged',
-	keep: 'kept earlier data', carry: 'carried over', takeover: 'taken over', left_behind: 'left data behind',
+	keep: 'kept earlier data', carry: 'carried over', takeover: 'failed over', left_behind: 'left data behind',
 	one_disk: 'is on one disk', two_disks: 'is on two disks', newer_image: 'has a newer image', skip: 'skipped events',
 	entry: 'changed its entry', unknown: 'is silent',
 };

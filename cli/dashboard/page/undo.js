@@ -29,7 +29,7 @@ export const undoEntry = (stack, number) => proposeChange({
 		return {
 			body: [status, planElement(text)],
 			async apply() {
-				setChildren(status, html('p', 'The undo is under way, and goes on if you close this. To end it, run:'),
+				setChildren(status, html('p', 'The undo is under way, and continues if you close this. To end it, run:'),
 					copyableCommand(`swarmctl stack restore --cancel ${shellQuote(stack)}`));
 				const { new_number: newNumber } = await call('Undo', { stack, number, key });
 

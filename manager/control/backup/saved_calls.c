@@ -21,17 +21,16 @@ int saved_cluster_check_target_change(const struct store *s, bool is_local,
 
 	if (!r->spec->keeps_cluster && has_kept && r->replace && !r->ends_keeping)
 		return sw_fail(err, SW_EPRECOND,
-			       "%s keeps the cluster's state: pass --keep-cluster to go on with "
-			       "that, or --keep-cluster=false to end it",
+			       "%s holds the saved cluster: pass --keep-cluster to continue saving "
+			       "it, or --keep-cluster=false to end it",
 			       r->spec->name);
 	if (!r->spec->keeps_cluster)
 		return 0;
 	/* Whoever chooses the repository and its password gets the CA's key, as with a backup file. */
 	if (!is_local)
-		return sw_fail(
-			err, SW_EDENIED,
-			"only root on a manager's own host can have a target keep the "
-			"cluster: run this command there, or with --context ssh://root@HOST");
+		return sw_fail(err, SW_EDENIED,
+			       "only root on a manager's own host can have the cluster saved to a "
+			       "target: run this command there, or with --context ssh://root@HOST");
 	return 0;
 }
 

@@ -140,10 +140,10 @@ static int check_is_outermost(const struct store_tx *tx, const Pb__VolumeCopy *c
 		const Pb__VolumeCopy *outer = copies_find(tx, path, c->node_id);
 
 		if (outer != NULL && copy_firmest_hold(tx, outer) != HOLD_NONE)
-			return sw_fail(
-				err, SW_EPRECOND,
-				"%.150s is a part of %.150s, which %s writes to: take that over",
-				c->name, path, outer->last_user);
+			return sw_fail(err, SW_EPRECOND,
+				       "%.150s is a part of %.150s, which %s writes to: copy that "
+				       "path instead",
+				       c->name, path, outer->last_user);
 	}
 	return 0;
 }
@@ -156,12 +156,11 @@ static int check_nobody_stays(const struct store_tx *tx, const Pb__VolumeCopy *c
 
 	if (names == NULL)
 		return 0;
-	return sw_fail(
-		err, SW_EPRECOND,
-		"%.120s would go on using the original of %.120s, and see no new files: only "
-		"the stack's own services follow the copy, and no global ones. Remove those "
-		"mounts first, or add --force",
-		names, c->name);
+	return sw_fail(err, SW_EPRECOND,
+		       "%.120s would continue to use the original of %.120s, and see no new files: "
+		       "only the stack's own services follow the copy, and no global ones. Remove "
+		       "those mounts first, or add --force",
+		       names, c->name);
 }
 
 /* Makes find_copy_of lead to `place`, if the project names the host path by a relative one. */

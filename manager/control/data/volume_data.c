@@ -93,8 +93,8 @@ static int check_no_task_awaits(const struct control *c, const char *volume, str
 	     s != NULL && (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;)
 		if (task_counts_as_replica(t) && t->state < PB__TASK_STATE__TASK_READY)
 			return sw_fail(err, SW_EPRECOND,
-				       "volume %s is kept for service %s, which has a task that "
-				       "has not started yet",
+				       "volume %s is reserved for service %s, which has a task "
+				       "that has not started yet",
 				       volume, s->spec->name);
 	return 0;
 }
@@ -157,7 +157,7 @@ static const char *explain_use(const struct store *store, const Pb__Service *s, 
 	if (present == NULL || mounts_volume(present, volume) ||
 	    find_mounter(store, volume) != NULL)
 		return "";
-	return ", in an earlier version. To delete the data all the same, add --node NODE";
+	return ", in an earlier version. To delete the data anyway, add --node NODE";
 }
 
 int ctl_check_volume_unused(const struct control *c, const char *volume, struct sw_error *err)
@@ -388,8 +388,8 @@ int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const Proto
 	/* A prune also names a volume that a task has left on one node, and uses on another. */
 	if (keeper != NULL && is_held(tx, name)) {
 		if (remove_copy_records(c, tx, name, is_left_behind_on_live_node) == 0)
-			return sw_fail(err, SW_EPRECOND, "volume %s is kept for service %s", name,
-				       keeper->spec->name);
+			return sw_fail(err, SW_EPRECOND, "volume %s is reserved for service %s",
+				       name, keeper->spec->name);
 		return check_no_task_awaits(c, name, err);
 	}
 	if (rc == 0 || rc == SW_ENOTFOUND) {

@@ -170,7 +170,7 @@ static void warn_about_left_out(const struct view *v, const Pb__Service *s, cons
 					       describe_keys(c->backup != NULL, c->standby != NULL),
 					       name, sw_buf_str(&list)));
 	if (list.len > 0 && c->sync != NULL)
-		add_warning(reply, sw_asprintf("the standby of %s will not take over by itself "
+		add_warning(reply, sw_asprintf("%s will not fail over to its standby "
 					       "once a task has written to data that is left out",
 					       name));
 }

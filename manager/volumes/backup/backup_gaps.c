@@ -130,9 +130,10 @@ static void add_mount(const struct store_tx *tx, const Pb__Stack *stack, const P
 				    "give "
 				    "it \"" DATA_MARK_KEY ": disposable\"%s",
 				    reason.remedy, m->target,
-				    may_be_external ? "; if it is kept elsewhere, \"" DATA_MARK_KEY
-						      ": external\""
-						    : ""),
+				    may_be_external
+					    ? "; if it is stored elsewhere, \"" DATA_MARK_KEY
+					      ": external\""
+					    : ""),
 			ties.n > 0});
 }
 

@@ -51,11 +51,12 @@ static char *describe_limits(const Pb__VolumeGroup *g)
 	double limit_s = (double)pauses_limit_ms(g) / 1000;
 
 	if (p->max_pause_ms != 0 || p->backup == NULL)
-		return sw_asprintf("a copy fails if that takes over %g s", limit_s);
+		return sw_asprintf("a copy fails if that takes more than %g s", limit_s);
 	if (short_copies == NULL)
 		return sw_asprintf("a backup may freeze them for up to %g s", limit_s);
-	return sw_asprintf("%s fails if that takes over %g s. Other backups may take up to %d s",
-			   short_copies, limit_s, GROUP_LONG_MAX_PAUSE_MS / 1000);
+	return sw_asprintf(
+		"%s fails if that takes more than %g s. Other backups may take up to %d s",
+		short_copies, limit_s, GROUP_LONG_MAX_PAUSE_MS / 1000);
 }
 
 /* Visitors notice a pause long before the long limit, so only a limit of the user's own delays this. */

@@ -72,9 +72,10 @@ static int check_source(const struct store_tx *tx, const Pb__VolumeCopy *from, s
 			s->spec->replicas > 0 || s->spec->mode != PB__SERVICE_MODE__REPLICATED;
 
 		if (goes_on && slot_uses(s, t->slot, from->name))
-			return sw_fail(err, SW_EPRECOND,
-				       "%s would go on using it: change or remove that service too",
-				       s->spec->name);
+			return sw_fail(
+				err, SW_EPRECOND,
+				"%s would continue to use it: change or remove that service too",
+				s->spec->name);
 	}
 	return g != NULL ? volumes_check_is_steady(store, g, err) : 0;
 }

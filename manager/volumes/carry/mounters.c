@@ -95,8 +95,8 @@ void mounters_warn(const struct store_tx *tx, const Pb__VolumeCopy *c, char ***w
 
 	if (names != NULL)
 		msg_add(warnings, n_warnings,
-			sw_asprintf("%s will go on using %s, and will not see what is written to "
-				    "the copy",
+			sw_asprintf("%s will continue to use %s, and will not see what is written "
+				    "to the copy",
 				    names, shown));
 }
 

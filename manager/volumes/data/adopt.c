@@ -291,12 +291,12 @@ static void describe_name(const struct adoption *a, const char *name, struct sw_
 	if (has_kept(a, name))
 		sw_buf_addf(b, "%s%s on %s becomes %s.", shown, a->kept_suffix, target, shown);
 	else
-		sw_buf_addf(b, "The tasks will use %s as %s has it.", shown, target);
+		sw_buf_addf(b, "The tasks will use %s as it is on %s.", shown, target);
 	if (replaced != NULL && !held_data_is_missing(replaced, name))
-		sw_buf_addf(b, " What they have on %s is kept under another name.",
+		sw_buf_addf(b, " The current data on %s will be set aside as kept data.",
 			    row_node_name(store_tx_get_store(a->tx), replaced->id));
 	if (g != NULL && g->ahead_id != 0)
-		sw_buf_addf(b, " The later writes on %s are kept under another name.",
+		sw_buf_addf(b, " The later writes on %s will be set aside as kept data.",
 			    row_node_name(store_tx_get_store(a->tx), g->ahead_id));
 	sw_buf_add_char(b, '\n');
 }
@@ -414,7 +414,7 @@ static void describe(const struct adoption *a, Pb__VolumeReply *reply)
 					    tie_noun(*name), shown, row_node_name(s, home->id)));
 	}
 	warn_of_other_instant(a, reply);
-	sw_buf_addf(&b, "Run the tasks on %s?", target);
+	sw_buf_addf(&b, "Switch to the data on %s?", target);
 	reply->question = sw_buf_take(&b);
 }
 

@@ -148,7 +148,7 @@ Pb__TwoSets *two_sets_describe(const struct store_tx *tx, const Pb__VolumeCopy *
 
 	add_choice(sets,
 		   sets->mounted != NULL ? "To keep what is in use, and delete nothing"
-					 : "To go on without it, and delete nothing",
+					 : "To continue without it, and delete nothing",
 		   tie_command("forget", hidden->name));
 	add_return(store_tx_get_store(tx), hidden, &way, sets);
 	add_copying(tx, hidden, &way, sets);

@@ -443,7 +443,7 @@ static int check_nothing_is_left(const struct store_tx *tx, const Pb__VolumeGrou
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "on %s, the tasks would start without %.300s, which stays on %s: to restore "
-		       "all the same, pass --yes",
+		       "anyway, pass --yes",
 		       row_node_name(s, target_id), left_out, row_node_name(s, g->primary_id));
 }
 

@@ -280,12 +280,11 @@ static void describe_replacement(const struct promotion *p, const struct piece *
 	char instant[32];
 
 	sw_time_rfc3339(x->copy->instant_ms, instant);
-	add_line(p,
-		 sw_asprintf("%s goes on from the copy on %s, which lacks all writes after %.10s "
-			     "%.8s UTC, %s ago.",
-			     x->name, row_node_name(p->store, x->copy->node_id), instant,
-			     instant + 11,
-			     age_text(store_tx_now(p->tx) - x->copy->instant_ms).text));
+	add_line(p, sw_asprintf("%s will continue from the copy on %s, which lacks all writes "
+				"after %.10s %.8s UTC, %s ago.",
+				x->name, row_node_name(p->store, x->copy->node_id), instant,
+				instant + 11,
+				age_text(store_tx_now(p->tx) - x->copy->instant_ms).text));
 	if (newest->instant_ms > x->copy->instant_ms)
 		add_line(p, sw_asprintf("%s has a later copy of it, which matches no other data.",
 					row_node_name(p->store, newest->node_id)));
@@ -319,8 +318,9 @@ static void describe_remainder(const struct promotion *p, const struct piece *x)
 				      "its own (%s).",
 				      x->name, command));
 	else
-		add_doubt(p, sw_asprintf("%s has no complete standby, so its tasks go on waiting.",
-					 x->name));
+		add_doubt(p,
+			  sw_asprintf("%s has no complete standby, so its tasks will keep waiting.",
+				      x->name));
 }
 
 /* Returns why the copies may not match each other, or NULL. */
@@ -402,7 +402,8 @@ static void describe(const struct promotion *p)
 		add_doubt(p, sw_strdup(why_apart));
 	else if (count_replaced(p) > 1)
 		add_line(p, sw_strdup("These copies are of one instant."));
-	add_line(p, sw_strdup("What a copy replaces is kept on its node, under another name."));
+	add_line(p, sw_strdup("Any data that a copy replaces will be set aside on its node as kept "
+			      "data."));
 	offer_choices(p);
 	p->reply->key = make_key(p);
 	p->reply->is_deployed = project_find_deployed(p->tx, p->stack) != NULL;

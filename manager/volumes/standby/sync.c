@@ -21,7 +21,7 @@ static void set_state(struct store_tx *tx, Pb__VolumeGroup *g, Pb__SyncState sta
 		return;
 	if (s->state == PB__SYNC_STATE__SYNC_BOTH) {
 		s->both_until_ms = store_tx_now(tx);
-		row_add_event(tx, g, "one_disk", "%s can't take over for now",
+		row_add_event(tx, g, "one_disk", "%s is not ready for a failover",
 			      row_node_name(store, s->standby_id));
 	} else if (state == PB__SYNC_STATE__SYNC_BOTH) {
 		row_add_event(tx, g, "two_disks", "on %s and %s",

@@ -197,7 +197,7 @@ static void alert_about_one_disk(const struct survey *v)
 	} else if (group_sync(g)->state == PB__SYNC_STATE__SYNC_IN_DOUBT) {
 		sw_buf_add_str(&b,
 			       "; the managers have gone back to older state, and must hear from "
-			       "both nodes. A promotion goes on without the one that is absent");
+			       "both nodes. A promotion continues without the one that is absent");
 		subcommand = "promote";
 	} else if (is_lost) {
 		add_why_no_takeover(v, &b);
@@ -221,7 +221,7 @@ static void alert_about_older_primary(const struct survey *v)
 
 	sw_buf_addf(&b,
 		    "%s has older data than it had before, as after a restore from a server image. "
-		    "\"%s %s\" goes on with that",
+		    "\"%s %s\" continues with that",
 		    v->primary_name, adopt, v->primary_name);
 	if (can_promote)
 		sw_buf_addf(&b, ", and a promotion with the data on %s. The other copy is kept",
@@ -298,8 +298,8 @@ void sync_list_alerts(const struct store *s, const struct sched *sched, const Pb
 		      sw_asprintf("on %s: %s", v.standby_name, image_error), "inspect", 0);
 	if (sync_count_managers(s) < SYNC_MANAGERS_MIN)
 		alert(&v, PROBLEM_SYNC_FEW_MANAGERS,
-		      sw_strdup("with fewer, the loss of one node can stop its writes, and no "
-				"standby takes over: add managers with \"swarmctl node promote\""),
+		      sw_strdup("with fewer, the loss of one node can stop its writes, and nothing "
+				"fails over: add managers with \"swarmctl node promote\""),
 		      NULL, 0);
 	gathering_fini(&v.gathering);
 	store_tx_free(v.tx);

@@ -186,7 +186,7 @@ static const char *verb_of(Pb__DataChangeKind kind)
 		[PB__DATA_CHANGE_KIND__CHANGE_RESTORE] = "restored",
 		[PB__DATA_CHANGE_KIND__CHANGE_PROMOTE] = "promoted",
 		[PB__DATA_CHANGE_KIND__CHANGE_ADOPT] = "adopted",
-		[PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER] = "took over",
+		[PB__DATA_CHANGE_KIND__CHANGE_TAKE_OVER] = "copied a host path to",
 		[PB__DATA_CHANGE_KIND__CHANGE_DEPLOY] = "carried data to",
 		[PB__DATA_CHANGE_KIND__CHANGE_UNDO] = "returned",
 		[PB__DATA_CHANGE_KIND__CHANGE_DELETE] = "deleted",

@@ -107,7 +107,7 @@ def find_anonymous_place(name: str) -> str | None:
 
 def find_promoted_instants(text: str) -> dict[str, int]:
     """Returns the time up to which each promoted copy is said to have all writes."""
-    found = re.findall(r"^(.*) goes on from the copy on .* lacks all writes after (\S+ \S+) UTC", text, re.MULTILINE)
+    found = re.findall(r"^(.*) will continue from the copy on .* lacks all writes after (\S+ \S+) UTC", text, re.MULTILINE)
     return {name: calendar.timegm(time.strptime(instant, "%Y-%m-%d %H:%M:%S")) for name, instant in found}
 
 

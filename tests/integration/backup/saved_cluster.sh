@@ -95,6 +95,6 @@ check "what it uses now needs no loading" output_is "" driver fetch shop ""
 check "the state has it again" within 30 output_matches " 1 stack" driver state "$work_dir/offsite" secret
 check "it keeps its name, so no part is stored again" within 30 has_saved "1 image 2 layer 2 release 1 tree"
 check "the option can be ended" target offsite --replace --keep-cluster=false
-check "the list says so" output_is "not kept" kept
+check "the list says so" output_is "not saved" kept
 
 finish_test

@@ -21,7 +21,7 @@ up() { laptop up -d --timeout 90s "$@"; }
 inside() { laptop exec "$1" sh -c "$2"; } # SERVICE SCRIPT
 task_ids() { laptop stack ps -q --filter desired-state=running shop | sort; }
 decline_at_terminal() { # OPTION...: prints what was expected in vain
-	local dialog=$'expect all the same? [y/N]\ntype n\\n\nexpect nothing was changed'
+	local dialog=$'expect anyway? [y/N]\ntype n\\n\nexpect nothing was changed'
 	exits_with 7 python3 "$integration_dir/drive_terminal.py" "$dialog" "$lab_script" laptop up -d "$@"
 }
 
@@ -76,7 +76,7 @@ check "a site is deployed on n2" up
 check "a neighbor reads its uploads" laptop service create -q --name backup --init \
 	--mount type=bind,src=/srv/media,dst=/media,ro busybox sleep 1d
 ctl n1 node update --availability active n1 >/dev/null
-check "take-over names the neighbor" output_matches "backup would go on using the original" not laptop volume take-over /srv/media
+check "take-over names the neighbor" output_matches "backup would continue to use the original" not laptop volume take-over /srv/media
 check "the neighbor is removed, as advised" laptop service rm backup
 on_node n2 sh -c 'mkdir /srv/media/disk && mount -t tmpfs disk /srv/media/disk'
 check "a disk below the path would not be copied" output_matches "/srv/media/disk is mounted below" \

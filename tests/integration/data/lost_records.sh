@@ -38,7 +38,7 @@ starts=$(count_starts)
 check "the task waits, and names the node" within 30 advises "missing on $home.*swarmctl volume adopt shop_data $target"
 check "explain gives the copy's size and age" advises "^  $target: [0-9.]+k?B, last written [0-9]+ [a-z]+ ago"
 check "no task has started meanwhile" output_is "$starts" count_starts
-check "an adoption asks first" output_matches "shop:./more as $target has it" not ask volume adopt shop_data </dev/null
+check "an adoption asks first" output_matches "shop:./more as it is on $target" not ask volume adopt shop_data </dev/null
 check "the copy is adopted" ask volume adopt --yes shop_data "$target"
 check "the task writes there" within 10 is_writing_on "$target"
 check "no write was lost" no_write_was_lost

@@ -107,7 +107,7 @@ rm "$state_dir/n2/ballast"
 echo "== down -v"
 check "down" laptop down
 "$lab_script" kill n2 agent
-check "logs names a node that can't be asked" output_matches "node n2 .*logs that it has kept are missing" logs shop_web
+check "logs names a node that can't be asked" output_matches "node n2 .*logs that it has retained are missing" logs shop_web
 check "and does not deny that a service existed" output_matches "nodes that answered have no logs" not ctl n1 service logs shop_x
 check "down -v names it too" output_matches "node n2 may still have logs of shop" laptop down -v
 SWARM_AGENT_OPTIONS="--log-max-size 1m" "$lab_script" start n2

@@ -17,7 +17,7 @@ mirror_of() { echo "$(state_of "$1")/volumes/.mirrors/shop_data/_data"; }
 
 echo "== refusals"
 write_project "x-standby: {promote: auto}"
-check "automatic promotion" output_matches 'compose.yml:9.*only a standby with "sync: true" takes over' not laptop up -d
+check "automatic promotion" output_matches 'compose.yml:9.*only a standby with "sync: true" fails over' not laptop up -d
 write_project "x-standby: {}, driver_opts: {type: tmpfs, device: tmpfs}"
 check "a volume with options" output_matches "shop_data: can't have a backup or a standby: it has a driver" not laptop up -d
 write_project "x-standby: {}"
