@@ -18,15 +18,15 @@ target_link_libraries(agent_sim PRIVATE sw_flags sw_agent_task)
 add_executable(http_sim http_sim.c sim_seeds.c ../lib/msg_text.c)
 target_link_libraries(http_sim PRIVATE sw_flags sw_sites sw_certs sw_dispatch)
 set(volume_sources volume_managers.c sim_seeds.c ../lib/msg_text.c ${PROJECT_SOURCE_DIR}/agent/volume/data/plan.c)
-add_executable(volume_sim volume_sim.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/data/serials.c)
+add_executable(volume_sim volume_sim.c project_nodes.c ${volume_sources} ${PROJECT_SOURCE_DIR}/agent/volume/data/serials.c)
 target_link_libraries(volume_sim PRIVATE sw_flags sw_leader sw_dispatch)
-set(project_sources project_world.c project_nodes.c project_runs.c ${volume_sources}
+set(project_sources project_world.c project_nodes.c project_duties.c project_runs.c ${volume_sources}
 	${PROJECT_SOURCE_DIR}/agent/volume/stages.c)
 add_executable(project_sim project_sim.c ${project_sources})
 target_link_libraries(project_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(undo_sim undo_sim.c undo_pasts.c ${project_sources})
 target_link_libraries(undo_sim PRIVATE sw_flags sw_leader sw_dispatch sw_control)
-add_executable(standby_sim standby_sim.c project_nodes.c standby_runs.c ${volume_sources}
+add_executable(standby_sim standby_sim.c project_nodes.c project_duties.c standby_runs.c ${volume_sources}
 	${PROJECT_SOURCE_DIR}/agent/volume/standby/ballot.c)
 target_link_libraries(standby_sim PRIVATE sw_flags sw_leader sw_dispatch)
 add_executable(failover_sim failover_sim.c failover_check.c failover_copies.c failover_drbd.c failover_halves.c

@@ -6,8 +6,8 @@
  * then the primary's disk does.
  *
  * Each write makes a new version, whose parent is the one that it changed. A copy is one version.
+ * The members are a node's first two shares, and the first also has the duty for the group.
  */
-#include "agent/volume/data/plan.h"
 #include "agent/volume/data/serials.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -20,62 +20,23 @@
 #include "proto/msg.h"
 #include "tests/lib/assignments.h"
 #include "tests/lib/msg_text.h"
+#include "tests/sim/project_nodes.h"
 #include "tests/sim/sim_seeds.h"
-#include "tests/sim/volume_managers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 enum { N_MEMBERS = 2, N_TICKS = 2000, N_CALM_TICKS = 300, TICK_MS = 200 };
-enum { VERSIONS_MAX = 40000, EPOCHS_MAX = 400, KEPT_MAX = 4000, TASKS_MAX = 64 };
-enum { NAMED_KEPT_MAX = 6 };
-
-struct side {
-	struct side_copy state;
-	unsigned version;
-	uint64_t transition;
-};
-
-struct copy {
-	bool has_data;
-	unsigned version; /* 0 = empty */
-	uint64_t stamp_lineage, stamp_epoch;
-	Pb__SentUpdate sent[N_NODES]; /* the rest of the stamp */
-	struct side mirror, restored;
-	struct kept {
-		char name[32];
-		unsigned version;
-	} kept[NAMED_KEPT_MAX]; /* the first few; `name` is empty in a free entry */
-};
-
-struct task {
-	uint64_t id;
-	bool must_stop;
-	Pb__TaskState state;
-	bool writes_to_kept_data;
-};
-
-struct node {
-	uint64_t id;
-	struct copy copies[N_MEMBERS];
-	Pb__VolumeGroup *saved;
-	struct task tasks[TASKS_MAX];
-	size_t n_tasks;
-	unsigned unpacked;                      /* the version that a restore has brought here */
-	int down_ticks, cut_ticks, agent_ticks; /* until the host, its link or its agent is back */
-	/* The agent's memory. */
-	Pb__VolumeGroup *group;
-	Pb__VolumeReport report;
-	Pb__GroupBackup backup;
-	bool has_target, followers[N_NODES];
-	uint64_t described; /* a hash of the inventory that the leader has been sent, or 0 */
-	struct side incoming[N_MEMBERS]; /* an update that has been read, but not applied */
-};
+enum { VERSIONS_MAX = 40000, EPOCHS_MAX = 400, ALL_KEPT_MAX = 4000 };
+enum { NAMED_KEPT_MAX = 6 }; /* a node names only its first few */
+enum { COPY_SIZE = offsetof(struct share, saved) };
 
 static struct world {
 	struct node nodes[N_NODES];
+	uint64_t described
+		[N_NODES]; /* a hash of the inventory that the leader has been sent, or 0 */
 	unsigned parents[VERSIONS_MAX], n_versions, backup;
-	unsigned kept[N_MEMBERS][KEPT_MAX], n_kept[N_MEMBERS]; /* with those on lost disks */
+	unsigned kept[N_MEMBERS][ALL_KEPT_MAX], n_kept[N_MEMBERS]; /* with those on lost disks */
 	struct epoch {
 		uint64_t writer_id;
 		unsigned last_version;
@@ -138,7 +99,7 @@ static Pb__NodeDescription *describe(const struct node *n)
 	Pb__NodeDescription *d = msg_text_read(&pb__node_description__descriptor, text);
 
 	for (size_t i = 0; i < N_MEMBERS; i++) {
-		const struct copy *c = &n->copies[i];
+		const struct share *c = &n->shares[i];
 		Pb__HeldData item = PB__HELD_DATA__INIT;
 
 		for (const struct kept *k = c->kept; k < c->kept + NAMED_KEPT_MAX; k++) {
@@ -147,7 +108,7 @@ static Pb__NodeDescription *describe(const struct node *n)
 				msg_add(&d->data->items, &d->data->n_items, msg_clone(&item.base));
 		}
 		item.key = held_data_key(i == 0 ? "a" : "b");
-		item.is_empty = c->version == 0;
+		item.is_empty = c->data.write == 0;
 		item.lineage = c->stamp_lineage;
 		item.epoch = c->stamp_epoch;
 		if (c->has_data)
@@ -160,10 +121,10 @@ static Pb__NodeDescription *describe(const struct node *n)
 static void put_back(const struct node *n)
 {
 	int k = below(NAMED_KEPT_MAX);
-	const struct kept *a = &n->copies[0].kept[k], *b = &n->copies[1].kept[k];
+	const struct kept *a = &n->shares[0].kept[k], *b = &n->shares[1].kept[k];
 	sw_automsg Pb__NodeDescription *d = describe(n);
 
-	if (*a->name != 0 && sw_streq(a->name + 1, b->name + 1) && a->version == b->version &&
+	if (*a->name != 0 && sw_streq(a->name + 1, b->name + 1) && a->data.write == b->data.write &&
 	    msg_equal(&d->base, &store_node(sim.store, n->id)->description->base))
 		w.n_put_back += operator_adopt("a", d->hostname, a->name);
 }
@@ -192,10 +153,10 @@ static void destroy(size_t m, unsigned *version)
 
 	*version = 0;
 	for (const struct node *n = w.nodes; n < w.nodes + N_NODES; n++)
-		is_safe |= includes(n->copies[m].version, victim) ||
-			   includes(n->incoming[m].version, victim) ||
-			   (n->copies[m].mirror.state.instant_ms != 0 &&
-			    includes(n->copies[m].mirror.version, victim));
+		is_safe |= includes(n->shares[m].data.write, victim) ||
+			   includes(n->shares[m].incoming.data.write, victim) ||
+			   (n->shares[m].mirror.state.instant_ms != 0 &&
+			    includes(n->shares[m].mirror.data.write, victim));
 	for (unsigned i = 0; !is_safe && i < w.n_kept[m]; i++)
 		is_safe = includes(w.kept[m][i], victim);
 	REQUIRE(is_safe);
@@ -203,83 +164,44 @@ static void destroy(size_t m, unsigned *version)
 
 static void keep(size_t m, unsigned version)
 {
-	REQUIRE(w.n_kept[m] < KEPT_MAX);
+	REQUIRE(w.n_kept[m] < ALL_KEPT_MAX);
 	w.kept[m][w.n_kept[m]++] = version;
 }
 
-static struct kept *find_kept(struct copy *c, const char *name)
+static void name_kept(struct share *c, size_t m)
 {
-	for (struct kept *k = c->kept; k < c->kept + NAMED_KEPT_MAX; k++)
-		if (sw_streq(k->name, name))
-			return k;
-	return NULL;
-}
-
-static void name_kept(struct copy *c, size_t m)
-{
-	struct kept *k = find_kept(c, "");
-	struct kept named = {.version = c->version};
+	struct kept *k = share_find_kept(c, "");
+	struct kept named = {.data = c->data};
 
 	snprintf(named.name, sizeof named.name, "%c.kept-%" PRIu64, "ab"[m], c -> stamp_epoch);
-	if (k != NULL && c->version != 0 && find_kept(c, named.name) == NULL)
+	if (k != NULL && k < c->kept + NAMED_KEPT_MAX && c->data.write != 0 &&
+	    share_find_kept(c, named.name) == NULL)
 		*k = named;
 }
 
-static void take_step(struct node *n, size_t i, enum plan_step step)
+static void check_step(struct node *n, size_t i, enum plan_step step)
 {
-	struct copy *c = &n->copies[i];
-	struct side *side = step == PLAN_ADOPT_RESTORED || step == PLAN_DELETE_RESTORED
-				    ? &c->restored
-				    : &c->mirror;
+	struct share *c = &n->shares[i];
+	bool adopts_side = step == PLAN_ADOPT_MIRROR || step == PLAN_ADOPT_RESTORED;
 
-	if (step == PLAN_STAMP) {
-		c->stamp_lineage = n->group->members[i]->lineage;
-		c->stamp_epoch = n->group->members[i]->epoch;
-		memset(c->sent, 0, sizeof c->sent);
-		if (c->has_data)
-			w.epochs[c->stamp_epoch].last_version = c->version;
-	} else if (step == PLAN_ADOPT_KEPT) {
-		struct kept *k = find_kept(c, n->group->members[i]->kept_name);
-
-		REQUIRE(!c->has_data && k != NULL);
-		c->has_data = true;
-		w.epochs[c->stamp_epoch].last_version = c->version = k->version;
-		*k = (struct kept){0};
-	} else if (step == PLAN_CLEAR || step == PLAN_KEEP) {
-		REQUIRE(step == PLAN_KEEP || c->version == 0);
-		keep(i, c->version);
-		for (struct task *t = n->tasks; t < n->tasks + n->n_tasks; t++)
-			t->writes_to_kept_data |= t->state == PB__TASK_STATE__TASK_RUNNING;
+	if (step == PLAN_CLEAR || step == PLAN_KEEP) {
+		keep(i, c->data.write);
 		name_kept(c, i);
-		c->has_data = false;
-		c->version = 0;
-		c->stamp_lineage = c->stamp_epoch = 0;
-	} else if (step == PLAN_RETIRE) {
-		c->mirror = (struct side){{true, c->stamp_lineage, c->stamp_epoch,
-					   group_find_mirror(n->group, n->id)->handed_over_ms},
-					  c->version};
-		c->has_data = false;
-		c->version = 0;
-	} else {
-		if (step == PLAN_ADOPT_MIRROR || step == PLAN_ADOPT_RESTORED) {
-			REQUIRE(!c->has_data);
-			c->has_data = true;
-			c->version = side->version;
-			w.epochs[c->stamp_epoch].last_version = c->version;
-			/* Invariant 3: a move loses no write. */
-			REQUIRE(!w.epochs[c->stamp_epoch].began_with_move ||
-				c->version == w.epochs[c->stamp_epoch - 1].last_version);
-		} else if (step == PLAN_KEEP_MIRROR) {
-			keep(i, side->version);
-		} else if (step == PLAN_DELETE_MIRROR && side->state.instant_ms != 0) {
-			destroy(i, &side->version);
-		}
-		*side = (struct side){0};
+	} else if (step == PLAN_KEEP_MIRROR) {
+		keep(i, c->mirror.data.write);
+	} else if (step == PLAN_DELETE_MIRROR && c->mirror.state.instant_ms != 0) {
+		destroy(i, &c->mirror.data.write);
 	}
+	node_take_step(n, 0, (int)i, step);
+	if (adopts_side || step == PLAN_ADOPT_KEPT || (step == PLAN_STAMP && c->has_data))
+		w.epochs[c->stamp_epoch].last_version = c->data.write;
+	/* Invariant 3: a move loses no write. */
+	REQUIRE(!adopts_side || !w.epochs[c->stamp_epoch].began_with_move ||
+		c->data.write == w.epochs[c->stamp_epoch - 1].last_version);
 }
 
 /* The result points into the copy, and is valid until the next call. */
-static Pb__CopyState *stamp_of(struct copy *c)
+static Pb__CopyState *stamp_of(struct share *c)
 {
 	static Pb__SentUpdate *sent[N_NODES];
 	static Pb__CopyState stamp;
@@ -301,7 +223,7 @@ static Pb__UpdatePart *describe_positions(const struct node *n)
 	Pb__UpdatePart *request = msg_new(&pb__update_part__descriptor);
 
 	for (size_t i = 0; i < N_MEMBERS; i++) {
-		const struct side_copy *s = &n->copies[i].mirror.state;
+		const struct side_copy *s = &n->shares[i].mirror.state;
 		const Pb__CopyState state = {.lineage = s->lineage,
 					     .epoch = s->epoch,
 					     .instant_ms = s->instant_ms,
@@ -314,77 +236,63 @@ static Pb__UpdatePart *describe_positions(const struct node *n)
 
 /* ---- a node's agent ---- */
 
-static bool has_agent(const struct node *n)
-{
-	return n->down_ticks == 0 && n->agent_ticks == 0;
-}
-
-static bool is_connected(const struct node *n)
-{
-	return has_agent(n) && n->cut_ticks == 0;
-}
-
 static void set_group(struct node *n, const Pb__VolumeGroup *g)
 {
-	bool is_new = n->group == NULL || g == NULL || n->group->transition != g->transition;
+	bool is_new = n->shares->group == NULL || g == NULL ||
+		      n->shares->group->transition != g->transition;
 
 	for (size_t i = 0; !is_new && g->primary_id == n->id && i < g->n_mirrors; i++)
-		is_new = !n->followers[g->mirrors[i]->node_id - 1] &&
-			 serials_has_advanced(n->group, g->mirrors[i]);
-	msg_free((ProtobufCMessage *)n->group);
-	n->group = g != NULL ? msg_clone_of(Pb__VolumeGroup, g) : NULL;
+		is_new = !n->shares->followers[g->mirrors[i]->node_id - 1] &&
+			 serials_has_advanced(n->shares->group, g->mirrors[i]);
+	msg_free((ProtobufCMessage *)n->shares->group);
+	n->shares->group = g != NULL ? msg_clone_of(Pb__VolumeGroup, g) : NULL;
 	if (!is_new)
 		return;
-	n->report = (Pb__VolumeReport)PB__VOLUME_REPORT__INIT;
-	memset(n->incoming, 0, sizeof n->incoming);
+	n->shares->report = (Pb__VolumeReport)PB__VOLUME_REPORT__INIT;
+	n->shares[0].incoming = n->shares[1].incoming = (struct side){0};
 }
 
 static bool is_in_place(const struct node *n, size_t i)
 {
-	return n->copies[i].has_data &&
-	       n->copies[i].stamp_lineage == n->group->members[i]->lineage &&
-	       n->copies[i].stamp_epoch == n->group->members[i]->epoch;
+	return n->shares[i].has_data &&
+	       n->shares[i].stamp_lineage == n->shares->group->members[i]->lineage &&
+	       n->shares[i].stamp_epoch == n->shares->group->members[i]->epoch;
 }
 
 /* Takes one step, so that a crash can come between any two. */
 static void settle(struct node *n)
 {
-	msg_free((ProtobufCMessage *)n->saved);
-	n->saved = msg_clone_of(Pb__VolumeGroup, n->group);
+	msg_free((ProtobufCMessage *)n->shares->saved);
+	n->shares->saved = msg_clone_of(Pb__VolumeGroup, n->shares->group);
 	for (size_t i = 0; i < N_MEMBERS; i++) {
-		struct copy *c = &n->copies[i];
-		const char *kept_name = n->group->members[i]->kept_name;
-		const struct copy_facts facts = {c->has_data,
-						 c->version != 0,
-						 c->stamp_lineage,
-						 c->stamp_epoch,
-						 c->mirror.state,
-						 c->restored.state,
-						 *kept_name != 0 &&
-							 find_kept(c, kept_name) != NULL};
-		enum plan_step step = plan_next_step(n->group, n->group->members[i], n->id, &facts);
+		struct share *c = &n->shares[i];
+		const struct copy_facts facts = share_describe(c, n->shares->group->members[i]);
+		enum plan_step step = plan_next_step(n->shares->group, n->shares->group->members[i],
+						     n->id, &facts);
 
 		REQUIRE(step != PLAN_CREATE && (step != PLAN_NEWER || w.must_include != 0));
-		n->report.ahead_id = 0;
-		if (step == PLAN_DONE && n->group->primary_id == n->id &&
-		    n->group->members[i]->is_established)
-			n->report.ahead_id = serials_find_mirror_ahead(n->group, stamp_of(c));
-		REQUIRE(n->report.ahead_id == 0 || w.has_gone_back); /* no false alarm */
-		if (n->report.ahead_id != 0)
+		n->shares->report.ahead_id = 0;
+		if (step == PLAN_DONE && n->shares->group->primary_id == n->id &&
+		    n->shares->group->members[i]->is_established)
+			n->shares->report.ahead_id =
+				serials_find_mirror_ahead(n->shares->group, stamp_of(c));
+		REQUIRE(n->shares->report.ahead_id == 0 || w.has_gone_back); /* no false alarm */
+		if (n->shares->report.ahead_id != 0)
 			step = PLAN_MISSING;
 		if (step == PLAN_DONE)
 			continue;
-		n->report.is_settled = false;
+		n->shares->report.is_settled = false;
 		if (step == PLAN_NEWER)
-			n->report.newer_epoch = plan_newest_epoch(n->group->members[i], &facts);
+			n->shares->report.newer_epoch =
+				plan_newest_epoch(n->shares->group->members[i], &facts);
 		if (step == PLAN_MISSING || step == PLAN_NEWER)
-			n->report.problem = "missing";
+			n->shares->report.problem = "missing";
 		else
-			take_step(n, i, step);
+			check_step(n, i, step);
 		return;
 	}
-	n->report.is_settled = true;
-	n->report.problem = "";
+	n->shares->report.is_settled = true;
+	n->shares->report.problem = "";
 }
 
 static bool has_writer(const struct node *n)
@@ -398,44 +306,48 @@ static bool has_writer(const struct node *n)
 /* Reads what the source would send now, if it agrees to. */
 static void begin_update(struct node *n, struct node *source, bool is_restore)
 {
-	const Pb__VolumeGroup *g = source->group;
+	const Pb__VolumeGroup *g = source->shares->group;
 	sw_automsg Pb__UpdatePart *request = describe_positions(n);
-	bool is_live = n->id == group_target_id(n->group) && !is_restore &&
-		       n->group->state == PB__GROUP_STATE__GROUP_COPYING &&
-		       !(group_mirror_is_protected(n->group, n->id) &&
-			 n->copies[0].mirror.state.instant_ms != 0);
+	bool is_live = n->id == group_target_id(n->shares->group) && !is_restore &&
+		       n->shares->group->state == PB__GROUP_STATE__GROUP_COPYING &&
+		       !(group_mirror_is_protected(n->shares->group, n->id) &&
+			 n->shares[0].mirror.state.instant_ms != 0);
 
-	if (!is_connected(source) || g == NULL || g->transition != n->group->transition ||
+	if (!node_is_connected(source) || g == NULL ||
+	    g->transition != n->shares->group->transition ||
 	    group_source_for(g, n->id) != source->id ||
-	    (!is_restore && !source->report.is_settled) ||
+	    (!is_restore && !source->shares->report.is_settled) ||
 	    (g->state == PB__GROUP_STATE__GROUP_CLOSING && has_writer(source)))
 		return;
 	for (size_t i = 0; i < N_MEMBERS; i++)
 		if (!is_restore && (!is_in_place(source, i) ||
-				    serials_is_ahead(stamp_of(&source->copies[i]), n->id,
+				    serials_is_ahead(stamp_of(&source->shares[i]), n->id,
 						     request->positions, request->n_positions))) {
-			source->report.is_settled = false;
+			source->shares->report.is_settled = false;
 			return;
 		}
-	source->followers[n->id - 1] |= !is_restore;
+	source->shares->followers[n->id - 1] |= !is_restore;
 	for (size_t i = 0; i < N_MEMBERS; i++) {
-		struct side *side = is_restore ? &n->copies[i].restored : &n->copies[i].mirror;
-		unsigned version = is_restore ? source->unpacked : source->copies[i].version;
+		struct side *side = is_restore ? &n->shares[i].restored : &n->shares[i].mirror;
+		unsigned version =
+			is_restore ? source->shares->unpacked.write : source->shares[i].data.write;
 
-		n->incoming[i] = (struct side){{true, g->members[i]->lineage, g->members[i]->epoch,
-						is_live ? 0 : sim.now_ms},
-					       is_live && below(2) ? w.parents[version] : version,
-					       g->transition};
+		n->shares[i].incoming =
+			(struct side){{true, g->members[i]->lineage, g->members[i]->epoch,
+				       is_live ? 0 : sim.now_ms},
+				      {is_live && below(2) ? w.parents[version] : version},
+				      g->transition};
 		if (!is_restore) {
-			Pb__CopyState *stamp = stamp_of(&source->copies[i]);
+			Pb__CopyState *stamp = stamp_of(&source->shares[i]);
 
-			serials_note_update(stamp, n->id, n->incoming[i].version, sim.now_ms);
-			n->incoming[i].state.serial = serials_last_sent(stamp, n->id);
+			serials_note_update(stamp, n->id, n->shares[i].incoming.data.write,
+					    sim.now_ms);
+			n->shares[i].incoming.state.serial = serials_last_sent(stamp, n->id);
 		}
-		if (is_restore || !group_mirror_is_protected(n->group, n->id) ||
+		if (is_restore || !group_mirror_is_protected(n->shares->group, n->id) ||
 		    side->state.instant_ms == 0) {
 			if (!is_restore && side->state.instant_ms != 0)
-				destroy(i, &side->version);
+				destroy(i, &side->data.write);
 			*side = (struct side){.state.exists = true}; /* it is written to directly */
 		}
 	}
@@ -444,38 +356,38 @@ static void begin_update(struct node *n, struct node *source, bool is_restore)
 static void finish_update(struct node *n, bool is_restore)
 {
 	for (size_t i = 0; i < N_MEMBERS; i++) {
-		struct side *side = is_restore ? &n->copies[i].restored : &n->copies[i].mirror;
+		struct side *side = is_restore ? &n->shares[i].restored : &n->shares[i].mirror;
 
-		REQUIRE(side->state.epoch <= n->incoming[i].state.epoch);
-		destroy(i, &side->version);
-		*side = n->incoming[i];
-		n->incoming[i] = (struct side){0};
+		REQUIRE(side->state.epoch <= n->shares[i].incoming.state.epoch);
+		destroy(i, &side->data.write);
+		*side = n->shares[i].incoming;
+		n->shares[i].incoming = (struct side){0};
 	}
 }
 
 static void work(struct node *n)
 {
-	const Pb__VolumeGroup *g = n->group;
+	const Pb__VolumeGroup *g = n->shares->group;
 	uint64_t source_id = group_source_for(g, n->id);
 	bool is_step = group_target_id(g) == n->id, is_restore = is_step && group_is_restoring(g);
 	const Pb__GroupBackup *b = group_backup(g);
-	bool is_backup = n->has_target && b->is_running && b->run != n->backup.run;
+	bool is_backup = n->shares->has_target && b->is_running && b->run != n->shares->outcome.run;
 
 	if (g->state == PB__GROUP_STATE__GROUP_UNPACKING && g->operation->unpacker_id == n->id &&
-	    n->has_target) {
-		n->unpacked = w.backup;
-		n->report.step_is_done = true;
+	    n->shares->has_target) {
+		n->shares->unpacked.write = w.backup;
+		n->shares->report.step_is_done = true;
 	} else if (is_step &&
-		   (is_restore ? n->copies[0].restored : n->copies[0].mirror).transition ==
+		   (is_restore ? n->shares[0].restored : n->shares[0].mirror).transition ==
 			   g->transition &&
 		   source_id != 0) {
-		n->report.step_is_done = true;
-	} else if (n->incoming[0].state.exists) {
+		n->shares->report.step_is_done = true;
+	} else if (n->shares[0].incoming.state.exists) {
 		finish_update(n, is_restore);
 		if (is_backup && !is_step) {
-			w.backup = n->copies[0].mirror.version;
-			n->backup.run = b->run;
-			n->backup.instant_ms = n->copies[0].mirror.state.instant_ms;
+			w.backup = n->shares[0].mirror.data.write;
+			n->shares->outcome.run = b->run;
+			n->shares->outcome.instant_ms = n->shares[0].mirror.state.instant_ms;
 		}
 	} else if (source_id != 0 && (is_step || is_backup ||
 				      (group_find_mirror(g, n->id)->is_standby && below(4) == 0))) {
@@ -485,63 +397,67 @@ static void work(struct node *n)
 
 static void report(struct node *n)
 {
-	const struct side *a = &n->copies[0].mirror, *b = &n->copies[1].mirror;
+	const struct side *a = &n->shares[0].mirror, *b = &n->shares[1].mirror;
 	struct store_tx *tx = store_tx_new(sim.store, sim.now_ms);
 	sw_automsg Pb__UpdatePart *request = describe_positions(n);
 
-	n->report.positions = request->positions;
-	n->report.n_positions = request->n_positions;
-	n->report.node_id = n->id;
-	n->report.group_id = n->group->id;
-	n->report.transition = n->group->transition;
-	plan_describe_instant(n->group, n->id,
+	n->shares->report.positions = request->positions;
+	n->shares->report.n_positions = request->n_positions;
+	n->shares->report.node_id = n->id;
+	n->shares->report.group_id = n->shares->group->id;
+	n->shares->report.transition = n->shares->group->transition;
+	plan_describe_instant(n->shares->group, n->id,
 			      (const int64_t[]){a->state.instant_ms, b->state.instant_ms},
-			      &n->report);
-	n->report.backup = &n->backup;
-	REQUIRE(n->report.instant_ms == 0 || a->version == b->version); /* invariant 3 */
-	volumes_apply_report(tx, &n->report);
+			      &n->shares->report);
+	n->shares->report.backup = &n->shares->outcome;
+	REQUIRE(n->shares->report.instant_ms == 0 ||
+		a->data.write == b->data.write); /* invariant 3 */
+	volumes_apply_report(tx, &n->shares->report);
 	REQUIRE(managers_commit(tx) == 0);
 	/* Invariant 9: a mirror that the managers offer for a promotion can be promoted. */
-	if (stored_group() != NULL && stored_group()->transition == n->group->transition &&
-	    n->report.is_settled && group_find_mirror(stored_group(), n->id) != NULL &&
+	if (stored_group() != NULL && stored_group()->transition == n->shares->group->transition &&
+	    n->shares->report.is_settled && group_find_mirror(stored_group(), n->id) != NULL &&
 	    group_find_mirror(stored_group(), n->id)->instant_ms != 0)
-		REQUIRE(a->state.instant_ms != 0 && a->version == b->version);
+		REQUIRE(a->state.instant_ms != 0 && a->data.write == b->data.write);
 }
 
 /* ---- a node's tasks ---- */
 
 static bool may_start(struct node *n)
 {
-	for (size_t i = 0; n->group != NULL && i < N_MEMBERS; i++) {
-		enum plan_access access = plan_access(n->group, n->group->members[i], n->id);
+	for (size_t i = 0; n->shares->group != NULL && i < N_MEMBERS; i++) {
+		enum plan_access access =
+			plan_access(n->shares->group, n->shares->group->members[i], n->id);
 
 		if (access == ACCESS_IF_SETTLED && !is_in_place(n, i))
-			n->report.is_settled = false;
+			n->shares->report.is_settled = false;
 		if (access != ACCESS_GRANTED &&
-		    (access != ACCESS_IF_SETTLED || !n->report.is_settled))
+		    (access != ACCESS_IF_SETTLED || !n->shares->report.is_settled))
 			return false;
 	}
 	return !has_writer(n);
 }
 
 /* A task whose data has been put aside goes on writing there until it stops, which harms nothing. */
-static void write_once(struct node *n, const struct task *t)
+void duties_let_task_write(struct node *n, const struct task *t)
 {
-	struct copy *c = n->copies;
+	struct share *c = n->shares;
 	struct epoch *epoch = &w.epochs[c->stamp_epoch ?: 1];
 
-	if (t->writes_to_kept_data) {
+	if (below(2) != 0)
+		return;
+	if (t->has_lost_volume) {
 		REQUIRE(store_task(sim.store, t->id) == NULL ||
 			store_task(sim.store, t->id)->desired > PB__TASK_STATE__TASK_RUNNING);
 		return;
 	}
-	REQUIRE(c[0].has_data && c[1].has_data && c[0].version == c[1].version);
+	REQUIRE(c[0].has_data && c[1].has_data && c[0].data.write == c[1].data.write);
 	REQUIRE(epoch->writer_id == 0 || epoch->writer_id == n->id); /* invariant 1 */
-	REQUIRE(c->version == epoch->last_version);
+	REQUIRE(c->data.write == epoch->last_version);
 	REQUIRE(!epoch[1].began_with_move); /* invariant 2 */
 	REQUIRE(w.n_versions + 1 < VERSIONS_MAX);
-	w.parents[++w.n_versions] = c->version;
-	epoch->last_version = c[0].version = c[1].version = w.n_versions;
+	w.parents[++w.n_versions] = c->data.write;
+	epoch->last_version = c[0].data.write = c[1].data.write = w.n_versions;
 	epoch->writer_id = n->id;
 }
 
@@ -552,157 +468,90 @@ static void check_start(const struct node *n)
 		bool is_ready =
 			store_node(sim.store, other->id)->state == PB__NODE_STATE__NODE_READY;
 
-		REQUIRE(n->copies[0].has_data || !is_ready || other->copies[0].version == 0);
+		REQUIRE(n->shares[0].has_data || !is_ready || other->shares[0].data.write == 0);
 	}
-	REQUIRE(w.must_include == 0 || includes(n->copies[0].version, w.must_include));
+	REQUIRE(w.must_include == 0 || includes(n->shares[0].data.write, w.must_include));
 }
 
-static void run_tasks(struct node *n)
+bool duties_admit_task(struct node *n, struct task *t)
 {
-	for (struct task *t = n->tasks; t < n->tasks + n->n_tasks; t++) {
-		Pb__TaskStatus status = PB__TASK_STATUS__INIT;
-
-		if (t->state == PB__TASK_STATE__TASK_RUNNING && below(2) == 0)
-			write_once(n, t);
-		if (has_agent(n) && t->must_stop && below(3) == 0) {
-			t->state = PB__TASK_STATE__TASK_SHUTDOWN;
-		} else if (has_agent(n) && !t->must_stop &&
-			   t->state == PB__TASK_STATE__TASK_READY && may_start(n)) {
-			check_start(n);
-			n->copies[0].has_data = n->copies[1].has_data = true;
-			t->state = PB__TASK_STATE__TASK_RUNNING;
-		}
-		status.task_id = t->id;
-		status.state = t->state == PB__TASK_STATE__TASK_ACCEPTED
-				       ? PB__TASK_STATE__TASK_READY
-				       : t->state;
-		if (is_connected(n))
-			leader_record_status(sim.leader, n->id, &status);
-	}
+	(void)t;
+	if (!may_start(n))
+		return false;
+	check_start(n);
+	n->shares[0].has_data = n->shares[1].has_data = true;
+	return true;
 }
 
-static struct task *find_task(struct node *n, uint64_t id)
+/* ---- a node's session ---- */
+
+void duties_apply(struct node *n, const Pb__Assignments *m)
 {
-	for (struct task *t = n->tasks; t < n->tasks + n->n_tasks; t++)
-		if (t->id == id)
-			return t;
-	return NULL;
-}
-
-/* TASK_ACCEPTED stands for a task that is ready, but has not been told to run. */
-static void apply_task(struct node *n, const Pb__Task *assigned)
-{
-	struct task *t = find_task(n, assigned->id);
-
-	if (t == NULL && assigned->state > PB__TASK_STATE__TASK_RUNNING)
-		return;
-	if (t == NULL) {
-		REQUIRE(n->n_tasks < TASKS_MAX);
-		t = &n->tasks[n->n_tasks++];
-		*t = (struct task){assigned->id, false, PB__TASK_STATE__TASK_ACCEPTED};
-		if (assigned->state >=
-		    PB__TASK_STATE__TASK_STARTING) /* see task_end_if_forgotten */
-			t->state = PB__TASK_STATE__TASK_SHUTDOWN;
-	}
-	t->must_stop |= assigned->desired > PB__TASK_STATE__TASK_RUNNING;
-	if (t->state == PB__TASK_STATE__TASK_ACCEPTED &&
-	    assigned->desired == PB__TASK_STATE__TASK_RUNNING)
-		t->state = PB__TASK_STATE__TASK_READY;
-}
-
-static void receive_assignments(struct node *n)
-{
-	sw_automsg Pb__Assignments *m = assigner_next_message(sim.assigner, n->id);
-
-	if (m == NULL)
-		return;
 	if (m->n_removed_duties > 0 || (m->snapshot && m->n_duties == 0)) {
 		set_group(n, NULL);
-		msg_free((ProtobufCMessage *)take_ptr(&n->saved));
+		msg_free((ProtobufCMessage *)take_ptr(&n->shares->saved));
 	}
 	for (size_t i = 0; i < m->n_duties; i++) {
 		/* Invariant 7. */
 		REQUIRE(group_involves_node(m->duties[i]->group, n->id) &&
 			(m->duties[i]->target == NULL || n->id == MANAGER_ID));
-		n->has_target = m->duties[i]->target != NULL;
+		n->shares->has_target = m->duties[i]->target != NULL;
 		set_group(n, m->duties[i]->group);
 	}
-	for (size_t i = 0; i < m->n_tasks; i++)
-		apply_task(n, m->tasks[i]->task);
-	for (size_t i = n->n_tasks; i-- > 0;)
-		if (store_task(sim.store, n->tasks[i].id) == NULL) {
-			n->tasks[i].must_stop = true;
-			if (n->tasks[i].state != PB__TASK_STATE__TASK_RUNNING)
-				n->tasks[i] = n->tasks[--n->n_tasks];
-		}
 }
 
 /* A change reaches the managers a little later, but always with the first message of a session. */
-static void send_description(struct node *n)
+void duties_send_description(struct node *n)
 {
+	uint64_t *described = &w.described[n->id - 1];
+
+	if (!node_is_connected(n)) {
+		*described = 0;
+		return;
+	}
 	sw_automsg Pb__NodeDescription *d = describe(n);
 	sw_autofree uint8_t *packed = NULL;
 	size_t len = msg_pack(&d->base, &packed);
 
-	if (n->described != 0 && (n->described == sw_hash(packed, len) || below(2) == 0))
+	if (*described != 0 && (*described == sw_hash(packed, len) || below(2) == 0))
 		return;
-	n->described = sw_hash(packed, len);
+	*described = sw_hash(packed, len);
 	leader_record_description(sim.leader, n->id, d);
 }
 
-static void run_node(struct node *n)
+void duties_run(struct node *n)
 {
-	if (n->down_ticks == 0)
-		run_tasks(n);
-	if (is_connected(n) != assigner_is_attached(sim.assigner, n->id))
-		is_connected(n) ? assigner_attach(sim.assigner, n->id, 0)
-				: assigner_detach(sim.assigner, n->id);
-	if (!is_connected(n))
-		n->described = 0;
-	if (is_connected(n)) {
-		send_description(n);
-		leader_record_heartbeat(sim.leader, n->id, sim.mono_ms);
-		leader_record_network_applied_index(sim.leader, n->id, sim.index);
-		if (below(3) != 0)
-			receive_assignments(n);
-	}
-	if (has_agent(n) && n->group != NULL && !n->report.is_settled && below(4) != 0)
+	if (node_has_agent(n) && n->shares->group != NULL && !n->shares->report.is_settled &&
+	    below(4) != 0)
 		settle(n);
-	else if (is_connected(n) && n->group != NULL &&
-		 (n->report.is_settled ||
-		  (*n->report.problem != 0 && group_is_restoring(n->group))))
+	else if (node_is_connected(n) && n->shares->group != NULL &&
+		 (n->shares->report.is_settled ||
+		  (*n->shares->report.problem != 0 && group_is_restoring(n->shares->group))))
 		work(n);
-	if (is_connected(n) && n->group != NULL &&
-	    (n->report.is_settled || *n->report.problem != 0) && below(2) == 0)
+	if (node_is_connected(n) && n->shares->group != NULL &&
+	    (n->shares->report.is_settled || *n->shares->report.problem != 0) && below(2) == 0)
 		report(n);
-	n->down_ticks -= n->down_ticks > 0;
-	n->cut_ticks -= n->cut_ticks > 0;
-	n->agent_ticks -= n->agent_ticks > 0;
 }
 
 /* ---- faults ---- */
 
-static void restart_agent(struct node *n, int ticks)
+void node_restart_agent(struct node *n, int ticks)
 {
-	n->agent_ticks = 1 + ticks;
-	n->has_target = false;
-	memset(n->followers, 0, sizeof n->followers);
-	n->backup = (Pb__GroupBackup)PB__GROUP_BACKUP__INIT;
+	n->agent_ticks = ticks;
+	n->shares->has_target = false;
+	memset(n->shares->followers, 0, sizeof n->shares->followers);
+	n->shares->outcome = (Pb__GroupBackup)PB__GROUP_BACKUP__INIT;
 	set_group(n, NULL);
-	set_group(n, n->saved);
+	set_group(n, n->shares->saved);
 }
 
 static void reboot(struct node *n, bool loses_disk)
 {
-	restart_agent(n, 0);
-	n->down_ticks = 2 + below(60);
-	for (struct task *t = n->tasks; t < n->tasks + n->n_tasks; t++)
-		t->state = t->state == PB__TASK_STATE__TASK_RUNNING ? PB__TASK_STATE__TASK_SHUTDOWN
-								    : t->state;
+	node_reboot(n, 2 + below(60));
 	for (size_t i = 0; loses_disk && i < N_MEMBERS; i++) {
-		keep(i, n->copies[i].version);
-		keep(i, n->copies[i].mirror.version);
-		n->copies[i] = (struct copy){0};
+		keep(i, n->shares[i].data.write);
+		keep(i, n->shares[i].mirror.data.write);
+		memset(&n->shares[i], 0, COPY_SIZE);
 	}
 }
 
@@ -714,7 +563,7 @@ static void inject_fault(void)
 	if (kind < 14) {
 		make_request(below(9));
 	} else if (kind < 19) {
-		restart_agent(n, below(3) == 0 ? below(40) : 0);
+		node_restart_agent(n, 1 + (below(3) == 0 ? below(40) : 0));
 	} else if (kind < 21) {
 		n->cut_ticks = 1 + below(60);
 	} else if (kind < 23) {
@@ -723,8 +572,7 @@ static void inject_fault(void)
 	} else if (kind < 25) {
 		leader_end_term(sim.leader);
 		leader_begin_term(sim.leader, sim.mono_ms);
-		for (n = w.nodes; n < w.nodes + N_NODES; n++)
-			n->described = 0;
+		memset(w.described, 0, sizeof w.described);
 	} else if (kind < 26) {
 		sim.now_ms += 25 * 3600 * 1000;
 	} else if (kind < 32) {
@@ -748,7 +596,7 @@ static void create_cluster(void)
 	managers_create_cluster(tx);
 	for (unsigned id = 1; id <= N_NODES; id++) {
 		w.nodes[id - 1].id = id;
-		restart_agent(&w.nodes[id - 1], 0);
+		node_restart_agent(&w.nodes[id - 1], 1);
 	}
 	managers_create(
 		tx, PB__KIND__KIND_STACK, 1,
@@ -785,7 +633,7 @@ static void tick(bool has_faults)
 	if (has_faults && stored_group() != NULL)
 		inject_fault();
 	for (int i = 0, first = below(N_NODES); i < N_NODES; i++)
-		run_node(&w.nodes[(first + i) % N_NODES]);
+		node_run(&w.nodes[(first + i) % N_NODES]);
 	run_passes(has_faults);
 }
 
@@ -815,7 +663,7 @@ static void restore_managers(void)
 {
 	unsigned n_versions = w.n_versions;
 
-	w.must_include = w.nodes[stored_group()->primary_id - 1].copies[0].version;
+	w.must_include = w.nodes[stored_group()->primary_id - 1].shares[0].data.write;
 	managers_restore();
 	for (struct node *n = w.nodes; n < w.nodes + N_NODES; n++)
 		n->cut_ticks = 1 + below(100);
@@ -873,26 +721,26 @@ static void restore_primary(void)
 	managers_back_up();
 	tick_calmly(N_CALM_TICKS / 3);
 	reboot(n, /* loses_disk */ false);
-	memcpy(n->copies, snapshot.copies, sizeof n->copies);
-	w.epochs[n->copies[0].stamp_epoch].last_version = n->copies[0].version;
+	for (size_t i = 0; i < N_MEMBERS; i++)
+		memcpy(&n->shares[i], &snapshot.shares[i], COPY_SIZE);
+	w.epochs[n->shares[0].stamp_epoch].last_version = n->shares[0].data.write;
 	w.has_gone_back = true;
 	w.must_include = 0;
-	newer = standby->copies[0].mirror.version;
+	newer = standby->shares[0].mirror.data.write;
 	standby->cut_ticks = below(2) * below(100);
 	if (with_managers) {
 		managers_restore();
-		for (struct node *each = w.nodes; each < w.nodes + N_NODES; each++)
-			each->described = 0;
+		memset(w.described, 0, sizeof w.described);
 	}
 	if (with_managers && below(2) == 0 && go_on_without(standby)) {
 		REQUIRE(recover() && is_kept(newer));
 		return;
 	}
 	tick_calmly(N_CALM_TICKS);
-	older = n->copies[0].version;
-	REQUIRE(includes(standby->copies[0].mirror.version, newer) && !includes(older, newer));
+	older = n->shares[0].data.write;
+	REQUIRE(includes(standby->shares[0].mirror.data.write, newer) && !includes(older, newer));
 	REQUIRE(stored_group()->ahead_id != 0 && !has_writer(n));
-	REQUIRE(with_managers || older == snapshot.copies[0].version);
+	REQUIRE(with_managers || older == snapshot.shares[0].data.write);
 	if (takes_newer)
 		make_request(REQUEST_PROMOTION);
 	else
