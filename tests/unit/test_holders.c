@@ -467,8 +467,8 @@ static void an_adoption_keeps_what_each_member_had_on_its_own_node(void **state)
 	report(w, 3, "uploads", 0, 0);
 	report(w, 1, "db uploads", 0, 0);
 	put_service(w, "app", "db uploads", NULL);
-	assert_int_equal(
-		adopt(w, "uploads", "n1", "", "db as it is on n1. The current data on n2"), 0);
+	assert_int_equal(adopt(w, "uploads", "n1", "", "db as it is on n1. The current data on n2"),
+			 0);
 	assert_true(group_find_mirror(group_of(w, "db"), 2)->was_primary);
 	assert_null(group_find_mirror(group_of(w, "db"), 3));
 }
