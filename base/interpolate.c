@@ -22,11 +22,10 @@ struct interpolation {
 static int expand_string(struct interpolation *state, const char **cursor, bool inside_braces,
 			 struct sw_buf *out, struct sw_error *err);
 
-static int fail_invalid_syntax(const char *dollar_sign, struct sw_error *err)
+/* The message quotes nothing, since the text may be a password. */
+static int fail_invalid_syntax(struct sw_error *err)
 {
-	return sw_fail(err, SW_EINVAL,
-		       "invalid interpolation at \"%.60s\"; write $$ for a literal dollar sign",
-		       dollar_sign);
+	return sw_fail(err, SW_EINVAL, "invalid interpolation; write $$ for a literal dollar sign");
 }
 
 static size_t name_length(const char *s)
@@ -98,9 +97,8 @@ static void report_use(const struct interpolate_env *env, const char *name, cons
  * Expands an expression such as ${NAME:-word}, with `*cursor` just past NAME. The operator
  * determines what is appended to `out`: the variable's value, the word, or nothing.
  */
-static int expand_operator(struct interpolation *state, const char *dollar_sign,
-			   const char **cursor, const char *name, size_t name_len,
-			   struct sw_buf *out, struct sw_error *err)
+static int expand_operator(struct interpolation *state, const char **cursor, const char *name,
+			   size_t name_len, struct sw_buf *out, struct sw_error *err)
 {
 	const char *value = lookup_variable(state, name, name_len);
 	bool has_colon = **cursor == ':';
@@ -111,13 +109,13 @@ static int expand_operator(struct interpolation *state, const char *dollar_sign,
 	int rc;
 
 	if (op == 0 || strchr("-?+", op) == NULL)
-		return fail_invalid_syntax(dollar_sign, err);
+		return fail_invalid_syntax(err);
 	*cursor += has_colon + 1;
 	state->in_unused_word = was_in_unused_word || (op == '+' ? !is_set : is_set);
 	rc = expand_string(state, cursor, /* inside_braces */ true, &word, err);
 	state->in_unused_word = was_in_unused_word;
 	if (rc == 0 && **cursor != '}')
-		rc = fail_invalid_syntax(dollar_sign, err);
+		rc = fail_invalid_syntax(err);
 	if (rc == 0 && op == '?' && !is_set && !state->in_unused_word)
 		rc = sw_fail(err, SW_EINVAL, "required variable %.*s is missing a value%s%s",
 			     (int)name_len, name, word.len ? ": " : "", sw_buf_str(&word));
@@ -132,14 +130,14 @@ static int expand_operator(struct interpolation *state, const char *dollar_sign,
 static int expand_variable(struct interpolation *state, const char **cursor, struct sw_buf *out,
 			   struct sw_error *err)
 {
-	const char *dollar_sign = *cursor, *name, *value;
+	const char *name, *value;
 	bool has_brace = (*cursor)[1] == '{';
 	size_t name_len, len_before = out->len;
 
 	name = *cursor + 1 + has_brace;
 	name_len = name_length(name);
 	if (name_len == 0)
-		return fail_invalid_syntax(dollar_sign, err);
+		return fail_invalid_syntax(err);
 	*cursor = name + name_len;
 	if (!has_brace || **cursor == '}') {
 		value = lookup_variable(state, name, name_len);
@@ -154,7 +152,7 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 	if (++state->depth > NESTING_MAX)
 		return sw_fail(err, SW_EINVAL, "variables are nested more than %d levels deep",
 			       NESTING_MAX);
-	int rc = expand_operator(state, dollar_sign, cursor, name, name_len, out, err);
+	int rc = expand_operator(state, cursor, name, name_len, out, err);
 
 	state->depth--;
 	if (rc != 0)

@@ -25,6 +25,7 @@ struct message {
 	char *note;
 	uint16_t note_file;
 	uint32_t note_line, note_col;
+	bool omits_excerpt;
 };
 
 struct diag {
@@ -160,6 +161,12 @@ void diag_add_note(struct diag *d, const struct yaml_node *n, const char *text)
 	m->note_col = n->col;
 }
 
+void diag_omit_excerpt(struct diag *d)
+{
+	if (d->last_message_stored)
+		d->messages[d->n_messages - 1].omits_excerpt = true;
+}
+
 size_t diag_error_count(const struct diag *d)
 {
 	return d->n_errors;
@@ -287,7 +294,7 @@ static void render_message(struct sw_buf *b, const struct diag *d, const struct 
 	if (m->severity == DIAG_ERROR && m->line > 0 && m->file < d->n_sources)
 		append_hidden_cause(b, &d->sources[m->file], m->line);
 	sw_buf_add_char(b, '\n');
-	if (m->line > 0 && m->file < d->n_sources)
+	if (m->line > 0 && m->file < d->n_sources && !m->omits_excerpt)
 		append_excerpt(b, &d->sources[m->file], m->line, m->col);
 	if (m->note) {
 		append_position(b, d, m->note_file, m->note_line, m->note_col);

@@ -53,6 +53,8 @@ void diag_report_at(struct diag *d, enum diag_severity severity, uint16_t file, 
 	__attribute__((format(printf, 7, 8)));
 /** Attaches a note, such as "first defined here", to the latest message. The note points at `n`. */
 void diag_add_note(struct diag *d, const struct yaml_node *n, const char *text);
+/** Keeps the latest message from quoting its line, which may have a password. */
+void diag_omit_excerpt(struct diag *d);
 
 size_t diag_error_count(const struct diag *d);
 size_t diag_warning_count(const struct diag *d);

@@ -29,6 +29,39 @@ static bool should_interpolate(const struct compose_path *path)
 	return path->key == NULL || !sw_streq(path->key, "version");
 }
 
+/* What follows a bare $ may be a part of a password or a hash, unless it is a word of its own, in capitals. */
+static bool is_plainly_variable(const char *text, const char *name)
+{
+	sw_autofree char *braced = sw_asprintf("${%s}", name), *bare = sw_asprintf("$%s", name);
+	const char *at = strstr(text, bare);
+
+	if (strstr(text, braced) != NULL)
+		return true;
+	return at != NULL && (at == text || strchr(" =:/@\"'", at[-1]) != NULL) &&
+	       strpbrk(name, "abcdefghijklmnopqrstuvwxyz") == NULL;
+}
+
+/* `names` ends with NULL. */
+static void warn_about_unset(struct expansion *e, const struct yaml_node *n,
+			     const struct compose_path *path, char *const *names)
+{
+	size_t n_unnamed = 0;
+
+	for (; *names != NULL; names++) {
+		if (is_plainly_variable(n->text, *names))
+			diag_report(
+				e->diag, DIAG_WARNING, n, path,
+				"the \"%.60s\" variable is not set: defaulting to a blank string",
+				*names);
+		else if (n_unnamed++ == 0)
+			diag_report(
+				e->diag, DIAG_WARNING, n, path,
+				"a $ in this value starts a variable that is not set, so a part "
+				"of the value is lost; write $$ for a literal dollar sign");
+		diag_omit_excerpt(e->diag);
+	}
+}
+
 static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node *n,
 				     const struct compose_path *path)
 {
@@ -48,13 +81,11 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 	env.uses = &uses;
 	if (interpolate(n->text, &env, &text, &err)) {
 		diag_report(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
+		diag_omit_excerpt(e->diag);
 		return copy;
 	}
-	for (char **unset_names = e->env->unset_names ? *e->env->unset_names : NULL;
-	     unset_names && unset_names[n_reported_names]; n_reported_names++)
-		diag_report(e->diag, DIAG_WARNING, n, path,
-			    "the \"%.60s\" variable is not set: defaulting to a blank string",
-			    unset_names[n_reported_names]);
+	if (e->env->unset_names != NULL && *e->env->unset_names != NULL)
+		warn_about_unset(e, n, path, *e->env->unset_names + n_reported_names);
 	copy->len = strlen(text);
 	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;

@@ -60,6 +60,27 @@ static void an_unset_variable_is_reported_once(void **state)
 	compose_result_fini(&r);
 }
 
+static void a_message_about_a_dollar_shows_no_part_of_the_value(void **state)
+{
+	static const char *const values[] = {"pear$plum",    "pear$PLUM",     "pear${plum",
+					     "pear${plum!}", "pear${NO}plum", "pear${NO:?}plum"};
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(values); i++) {
+		sw_autofree char *text = sw_asprintf(
+			"services: {a: {image: x, environment: {PASSWORD: '%s'}}}", values[i]);
+		const char *const files[] = {"a.yml", text, NULL};
+		struct fixture fixture = {.files = files};
+		struct compose_result r;
+
+		(void)fixture_load(&fixture, "a.yml", NULL, &r);
+		assert_non_null(strstr(r.diagnostics, "services.a.environment.PASSWORD: "));
+		assert_null(strcasestr(r.diagnostics, "pear"));
+		assert_null(strcasestr(r.diagnostics, "plum"));
+		compose_result_fini(&r);
+	}
+}
+
 static void COMPOSE_PROJECT_NAME_expands_to_the_stack_name(void **state)
 {
 	static const char *const files[] = {
@@ -491,6 +512,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(dotenv_supplies_variables),
 		cmocka_unit_test(an_unset_variable_is_reported_once),
+		cmocka_unit_test(a_message_about_a_dollar_shows_no_part_of_the_value),
 		cmocka_unit_test(COMPOSE_PROJECT_NAME_expands_to_the_stack_name),
 		cmocka_unit_test(stack_files_are_found_in_the_same_way_as_in_compose),
 		cmocka_unit_test(
