@@ -41,9 +41,8 @@ struct examiner *examiner_new(uv_loop_t *loop, struct img_store *images, struct 
 	return e;
 }
 
-static void look_in_thread(struct sw_job *job)
+static void look_at_facts(struct look *l)
 {
-	struct look *l = container_of(job, struct look, job);
 	struct img_image *image = NULL;
 	struct sw_error ignored;
 
@@ -59,6 +58,15 @@ static void look_in_thread(struct sw_job *job)
 		conditions_apply(facts, l->found);
 	facts_free(facts);
 	img_image_free(image);
+}
+
+static void look_in_thread(struct sw_job *job)
+{
+	struct look *l = container_of(job, struct look, job);
+
+	if (!l->subject.task.is_brief)
+		look_at_facts(l);
+	subject_find_database(&l->subject, l->found);
 }
 
 static void start_looks(struct examiner *e);

@@ -20,6 +20,7 @@ struct circumstances {
 	bool has_egress;
 	bool is_check_overdue; /* the health check's start period is over */
 	bool searches_mounts;  /* for files that it can't write, even if its log has no complaint */
+	bool is_brief;         /* only a database among its own files is looked for */
 };
 
 struct examiner;

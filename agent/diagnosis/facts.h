@@ -109,3 +109,5 @@ const struct mount_facts *facts_mount_at(const struct facts *f, const char *path
 
 /** Adds the diagnoses whose conditions hold, the likeliest cause first. */
 void conditions_apply(const struct facts *f, Pb__TaskStatus *status);
+/** Blocks. Adds the diagnosis of a database among the container's own files, which needs no other facts. */
+void subject_find_database(const struct subject *subject, Pb__TaskStatus *status);

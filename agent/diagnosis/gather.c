@@ -10,9 +10,13 @@
 #include "base/path.h"
 #include "base/record.h"
 #include "base/str.h"
+#include "proto/condition/diagnoses.h"
+#include "proto/condition/task_diagnoses.h"
+#include "proto/data/access.h"
 #include "proto/msg.h"
 #include "runtime/container/access.h"
 #include "runtime/container/driver.h"
+#include "runtime/container/loose_database.h"
 #include "runtime/container/mounted.h"
 #include "runtime/container/usage.h"
 #include "runtime/log/reader.h"
@@ -34,6 +38,7 @@ enum {
 	COMPLAINT_LIFETIME_MS = 10 * 60 * 1000,
 	SEARCH_MS = 50, /* for each mount */
 	ALL_SEARCHES_MS = 300,
+	DATABASE_SEARCH_MS = 300,
 	FULL_PERCENT = 98,
 	GROUPS_MAX = 64,
 };
@@ -467,6 +472,17 @@ struct facts *facts_gather(const struct subject *s)
 	if (s->pid > 0 && limits != NULL && limits->pids > 0)
 		f->has_hit_process_limit = has_hit_process_limit(s->pid);
 	return f;
+}
+
+void subject_find_database(const struct subject *s, Pb__TaskStatus *status)
+{
+	sw_autofree char *path = rt_files_find_database(&(struct rt_files){.dir = s->dir},
+							sw_mono_ms() + DATABASE_SEARCH_MS);
+
+	if (path != NULL && status->n_diagnoses < TASK_DIAGNOSES_MAX)
+		msg_add(&status->diagnoses, &status->n_diagnoses,
+			DIAGNOSIS("database-in-container",
+				  access_example_is_plain(path) ? path : ACCESS_UNNAMED_EXAMPLE));
 }
 
 void facts_free(struct facts *f)

@@ -132,6 +132,7 @@ static void begin(struct task *t, enum occasion occasion)
 		.has_egress = t->has_egress,
 		.is_check_overdue = t->probe.health.failing_streak > 0,
 		.searches_mounts = t->examination.has_new_files || t->status.n_diagnoses > 0,
+		.is_brief = occasion == OCCASION_ROUTINE && !calls_for_look(t),
 	};
 	const struct question q = {t->tasks, t->id, occasion};
 
@@ -147,7 +148,7 @@ static void begin(struct task *t, enum occasion occasion)
 static void look_if_due(struct task *t)
 {
 	if (t->step == STEP_RUNNING && sw_mono_ms() >= t->examination.due_ms &&
-	    !t->probe.is_failing && calls_for_look(t))
+	    !t->probe.is_failing)
 		begin(t, OCCASION_ROUTINE);
 }
 

@@ -1,7 +1,7 @@
 /**
  * Decides when a service's task is examined (agent/diagnosis), and puts the result into its status. That
- * happens after each failure. A running program is examined at growing intervals, but only if it is in
- * trouble, or has a mount, a limit or a variable that calls for it.
+ * happens after each failure. A running program is examined at growing intervals, but only briefly unless
+ * it is in trouble, or has a mount, a limit or a variable that calls for more.
  */
 #pragma once
 

@@ -26,8 +26,11 @@ bool wait_diagnoses_warn(struct waiting *waiting, const struct wait_scope *scope
 		    !task_speaks_for_service(t, s, /* is_failing */ false) ||
 		    !wait_scope_includes(scope, s) || !waiting_has_changed(waiting, s->spec->name))
 			continue;
-		for (size_t i = 0; i < t->n_diagnoses; i++) {
-			sw_autofree char *line = describe(s, t->diagnoses[i]);
+		sw_auto(diagnosis_list) struct diagnosis_list list = {0};
+
+		diagnosis_list_add_task(&list, t, /* only_causes */ true);
+		for (size_t i = 0; i < list.n; i++) {
+			sw_autofree char *line = describe(s, list.items[i]);
 
 			if (line == NULL || !waiting_is_news(waiting, line))
 				continue;
@@ -60,7 +63,7 @@ static bool explain_service(struct waiting *waiting, const struct watch *watch,
 
 	for (size_t i = 0; i < tasks.n; i++)
 		if (task_speaks_for_service(tasks.items[i], s, /* is_failing */ true))
-			diagnosis_list_add_task(&list, tasks.items[i]);
+			diagnosis_list_add_task(&list, tasks.items[i], /* only_causes */ true);
 	add_of_spec(&list, watch, s);
 	diagnosis_list_add_causes(&list, waiting->variables, s->spec->name);
 	for (size_t i = 0; i < list.n; i++) {

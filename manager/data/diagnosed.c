@@ -28,11 +28,11 @@ void diagnosed_add_all(struct diagnosis_list *list, const struct store *store, c
 	size_t n = 0;
 
 	if (shown != NULL)
-		diagnosis_list_add_task(list, shown);
+		diagnosis_list_add_task(list, shown, is_failing);
 	for (const Pb__Task *t;
 	     n++ < TASKS_MAX && (t = store_next_service_task(store, s->id, &it)) != NULL;)
 		if (task_speaks_for_service(t, s, is_failing))
-			diagnosis_list_add_task(list, t);
+			diagnosis_list_add_task(list, t, is_failing);
 	diagnosed_add_of_spec(list, store, s);
 	if (stack != NULL)
 		diagnosis_list_add_causes(list, stack->variables, s->spec->name);

@@ -1,7 +1,6 @@
 /*
- * A program whose volume is mounted at the wrong path keeps its database in its container, and loses
- * it at the first update. A container's own files are often scratch, so both signs must be there: the
- * container has gained a database, and a writable mount has never been written to.
+ * A program without a volume at the right path keeps its database in its container, and loses it at
+ * the first update. Nodes look for such databases by themselves, so that a routine deploy need not ask.
  */
 #include "manager/data/internal.h"
 
@@ -61,6 +60,33 @@ static bool may_be_idle(const struct place *p, const Pb__Service *s, const Pb__N
 	return !held_data_has_files(item) || item->was_filled;
 }
 
+/* A copy of a running database may be torn, and one that starts on an empty volume makes new files. */
+static char *advise_move(const struct data_review *r, const Pb__Service *s, const Pb__Task *t,
+			 const char *directory)
+{
+	const char *name = s->spec->name;
+	sw_autofree char *prefix = sw_asprintf("%s_", r->stack);
+	const char *key = sw_skip_prefix(name, prefix) ?: name;
+	sw_autofree char *task =
+		t->slot != 0 ? sw_asprintf("%s.%u", name, t->slot) : sw_strdup(name);
+	sw_autofree char *contents = sw_asprintf("%s/.", sw_streq(directory, "/") ? "" : directory);
+	sw_autofree char *quoted = quote_shell_word(contents);
+	sw_autofree char *save = sw_asprintf("\"swarmctl cp %s:%s - >saved.tar\"", task, quoted);
+	sw_autofree char *load = sw_asprintf("\"swarmctl cp -a - %s:FOLDER <saved.tar\"", task);
+	const char *edit = "Mount a volume at a FOLDER that has no code, and have the program keep "
+			   "its database there";
+
+	if (!spec_follows_compose(s->spec))
+		return sw_asprintf(
+			"to keep it, run %s while nothing writes to it. %s. Deploy with --yes and "
+			"a command that only sleeps, run %s, and deploy the real command",
+			save, edit, load);
+	return sw_asprintf("to keep it, run \"swarmctl compose stop %s\" and %s. %s. Then run "
+			   "\"swarmctl compose create --yes %s\", %s and \"swarmctl up -d\"",
+			   key, save, edit, key, load);
+}
+
+/* `idle` is a mount that was probably meant for the database, or NULL. */
 static void add_risk(struct data_review *r, const struct service_change *c, const Pb__Task *t,
 		     const struct place *idle, const char *path)
 {
@@ -68,25 +94,50 @@ static void add_risk(struct data_review *r, const struct service_change *c, cons
 	bool is_named = *path == '/';
 	sw_autofree char *directory =
 		is_named ? sw_path_resolve(path, "..") : sw_strdup("DIRECTORY");
-	sw_autofree char *task = sw_asprintf("%s.%u", name, t->slot);
-	struct risk risk = {PB__RISK_KIND__RISK_HIDDEN_DATA, name, "", sw_hash_str(idle->target)};
+	sw_autofree char *move = advise_move(r, c->old, t, directory);
+	struct risk risk = {PB__RISK_KIND__RISK_HIDDEN_DATA, name, "", sw_hash_str(directory)};
 
-	risk.is_guess = !review_is_edit(r, c);
-	risk.owned_text =
-		sw_asprintf("service %s loses its database%s%s, which is in the container itself, "
-			    "while nothing "
-			    "was ever written to its mount at %s",
-			    name, is_named ? " " : "", is_named ? path : "", idle->target);
-	sw_autofree char *quoted = quote_shell_word(directory);
-
-	risk.owned_advice =
-		sw_asprintf("save the files with \"swarmctl cp %s:%s saved\", mount a volume at "
-			    "%s, deploy with "
-			    "--yes, and copy them back. If nobody misses them, remove the mount at "
-			    "%s, or mark it "
-			    "with \"" DATA_MARK_KEY ": disposable\"",
-			    t->slot != 0 ? task : name, quoted, directory, idle->target);
+	risk.owned_text = sw_asprintf(
+		"service %s loses its database%s%s, which is in the container itself%s%s", name,
+		is_named ? " " : "", is_named ? path : "",
+		idle != NULL ? ", while nothing was ever written to its mount at " : "",
+		idle != NULL ? idle->target : "");
+	risk.owned_advice = sw_asprintf("%s. If nobody misses it, add \"" DATA_MARK_LABEL
+					"%s=disposable\" to the service's deploy.labels",
+					move, is_named ? directory : "/");
 	review_add_risk(r, risk);
+}
+
+/* The new spec's marks count, so that one deploy can add them. */
+static bool is_marked_disposable(const Pb__Service *s, const char *path)
+{
+	sw_autofree char *at = sw_path_clean_absolute(path);
+
+	while (data_mark_at(s->spec, at) != DATA_SCRATCH) {
+		if (sw_streq(at, "/"))
+			return false;
+		sw_autofree char *child = take_ptr(&at);
+
+		at = sw_path_resolve(child, "..");
+	}
+	return true;
+}
+
+/* A node that has restarted no longer says what it had seen in a stopped container. */
+static const char *find_database(struct data_review *r, const Pb__Task *t)
+{
+	for (size_t i = 0; i < t->n_diagnoses; i++)
+		if (sw_streq(t->diagnoses[i]->code, "database-in-container") &&
+		    t->diagnoses[i]->n_words > 0)
+			return t->diagnoses[i]->words[0];
+	return task_is_stopped(t) ? review_ask_loose_database(r, t) : NULL;
+}
+
+/* Replicas each have files of their own, and Redis saves its dump unasked. */
+static bool looks_like_cache(const Pb__Service *s, const char *path)
+{
+	return service_count_writers(s) > 1 || service_is_global(s) ||
+	       sw_ends_with(path, "/dump.rdb");
 }
 
 static void judge_change(struct data_review *r, const struct service_change *c)
@@ -97,22 +148,23 @@ static void judge_change(struct data_review *r, const struct service_change *c)
 	if (t == NULL)
 		return;
 	const struct places *places = review_places_before(r, c->old, t->slot ?: 1);
+	const struct place *idle = NULL;
+	const char *path = find_database(r, t);
 
-	for (size_t i = 0; i < places_count(places); i++) {
+	for (size_t i = 0; idle == NULL && i < places_count(places); i++) {
 		const struct place *p = places_nth(places, i);
 
-		/* The new spec's mark counts, so that one deploy can add it. */
 		if (!may_be_idle(p, c->new, store_node(store, t->node_id)))
 			continue;
-		const char *path = review_ask_loose_database(r, t);
-
+		path = path ?: review_ask_loose_database(r, t);
 		if (path == NULL)
 			return;
-		if (!review_ask_if_written(r, p->name, t->node_id)) {
-			add_risk(r, c, t, p, path);
-			return;
-		}
+		if (!review_ask_if_written(r, p->name, t->node_id))
+			idle = p;
 	}
+	if (path != NULL && !is_marked_disposable(c->new, path) &&
+	    (idle != NULL || !looks_like_cache(c->old, path)))
+		add_risk(r, c, t, idle, path);
 }
 
 void loose_data_find(struct data_review *r)

@@ -41,10 +41,14 @@ void diagnosis_list_add(struct diagnosis_list *list, Pb__Diagnosis *owned)
 		msg_free(&owned->base);
 }
 
-void diagnosis_list_add_task(struct diagnosis_list *list, const Pb__Task *t)
+void diagnosis_list_add_task(struct diagnosis_list *list, const Pb__Task *t, bool only_causes)
 {
-	for (size_t i = 0; i < t->n_diagnoses; i++)
-		diagnosis_list_add(list, msg_clone(&t->diagnoses[i]->base));
+	for (size_t i = 0; i < t->n_diagnoses; i++) {
+		const struct diagnosis_row *row = diagnosis_find_row(t->diagnoses[i]->code);
+
+		if (row != NULL && !(only_causes && row->needs_edit))
+			diagnosis_list_add(list, msg_clone(&t->diagnoses[i]->base));
+	}
 }
 
 void diagnosis_list_add_recorded(struct diagnosis_list *list, const Pb__VariableUse *record,

@@ -13,7 +13,8 @@ void diagnosis_list_fini(struct diagnosis_list *list);
 void diagnosis_list_add(struct diagnosis_list *list, Pb__Diagnosis *owned);
 /** Compares only the codes and the words. */
 bool diagnosis_list_has(const struct diagnosis_list *list, const Pb__Diagnosis *d);
-void diagnosis_list_add_task(struct diagnosis_list *list, const Pb__Task *t);
+/** With `only_causes`, leaves out those that can't explain a failure. */
+void diagnosis_list_add_task(struct diagnosis_list *list, const Pb__Task *t, bool only_causes);
 /** Adds what a client has found in the files for the service of that name. `record` may be NULL. */
 void diagnosis_list_add_recorded(struct diagnosis_list *list, const Pb__VariableUse *record,
 				 const char *service);

@@ -164,5 +164,11 @@ const struct diagnosis_row task_diagnosis_rows[] = {
 	{"unknown-zone",
 	 "TZ names a time zone that the image does not know, so the clock shows UTC.",
 	 "Correct its spelling and capitals, as in America/New_York."},
+
+	/* the container's own files; manager/data/loose_data.c makes a risk of this */
+	{"database-in-container",
+	 "The database {1} is in the container itself, and is discarded with it.",
+	 "Unless it is a cache, move it to a volume; the next update says how.",
+	 .needs_edit = true},
 	{0},
 };

@@ -13,13 +13,14 @@
 
 enum { DEPTH_MAX = 12, NAMES_MAX = 100000 };
 
-/* Nobody misses what is in these, although package managers and libraries keep databases there. */
+/* Nobody misses what is in these, although package managers, browsers and libraries keep databases there. */
 static bool is_scratch(const char *path, const char *name)
 {
 	static char *const paths[] = {"/dev",     "/etc",     "/proc",        "/run",
 				      "/sys",     "/tmp",     "/var/lib/dnf", "/var/lib/rpm",
 				      "/var/run", "/var/tmp", "/var/log",     NULL};
-	static char *const names[] = {".pki", "node_modules", "site-packages", "tmp", NULL};
+	static char *const names[] = {".mozilla",     ".pki",          "chromium", "google-chrome",
+				      "node_modules", "site-packages", "tmp",      NULL};
 
 	return sw_strv_has(paths, path) || sw_strv_has(names, name) ||
 	       strcasestr(name, "cache") != NULL;

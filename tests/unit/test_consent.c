@@ -1,6 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /* Tests that the leader changes nothing without a yes, whichever call asks, and which changes need one. */
+#include "proto/condition/diagnoses.h"
 #include "tests/unit/risk_fixture.h"
 
 #define SERVER    IMAGE("app", "volumes: \"/data\"")
@@ -173,19 +174,21 @@ static void a_database_beside_an_idle_mount_needs_a_yes(void **state)
 	assert_has(plan_with_answer("/app/data/notes.db", UNWRITTEN("va"), EDITED),
 		   "hidden-data: service shop_db loses its database /app/data/notes.db");
 	assert_false(only_risk()->is_guess);
-	assert_has(only_risk()->advice, "swarmctl cp shop_db.1:/app/data saved");
-	assert_no_risk(plan_with_answer("/app/data/notes.db", WRITTEN("va"), EDITED));
+	assert_has(only_risk()->advice, "swarmctl cp shop_db.1:/app/data/. - >saved.tar");
+	assert_has(plan_with_answer("/data2/dump.rdb", UNWRITTEN("va"), EDITED),
+		   "its mount at /data");
+	assert_no_risk(plan_with_answer("/data2/dump.rdb", WRITTEN("va"), EDITED));
 	assert_no_risk(plan_with_answer("", UNWRITTEN("va"), EDITED));
 }
 
-static void with_unchanged_files_it_is_only_a_warning(void **state)
+static void unchanged_files_do_not_excuse_it(void **state)
 {
 	(void)state;
 	up(DB("va"));
 	plan_with_answer("/notes.db", UNWRITTEN("va"),
 			 SERVICE_WITH("shop_db", "replicas: 1", ON_N1 " force_update: 1",
 				      VOLUME_AT("va", "/data")));
-	assert_true(only_risk()->is_guess);
+	assert_false(only_risk()->is_guess);
 }
 
 static void no_node_is_asked_about_a_container_that_stays(void **state)
@@ -195,6 +198,73 @@ static void no_node_is_asked_about_a_container_that_stays(void **state)
 	plan("answers_loose: true",
 	     SERVICE_WITH("shop_db", "replicas: 2", ON_N1, VOLUME_AT("va", "/data")));
 	assert_int_equal(last->risk_report->n_wanted_loose, 0);
+}
+
+/* Does what the nodes would. */
+static void see_database(const char *path)
+{
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
+	struct store_iter it = {0};
+
+	for (const struct store_object *o;
+	     (o = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
+		Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, o->id);
+
+		msg_add(&t->diagnoses, &t->n_diagnoses, DIAGNOSIS("database-in-container", path));
+	}
+	commit(w, tx);
+	store_tx_free(tx);
+}
+
+#define ASKS                 "holds: true answers_loose: true "
+#define APP(image, settings) WITH_IMAGE("shop_app", COMPOSE " " settings, image, "")
+#define DISPOSABLE(path)     "labels { key: \"swarm.data:" path "\" value: disposable }"
+
+static void a_database_without_any_mount_needs_a_yes(void **state)
+{
+	(void)state;
+	up(APP("app:1", ""));
+	see_database("/app/db.sqlite3");
+	assert_has(apply(ASKS, APP("app:2", "")),
+		   "hidden-data: service shop_app loses its database /app/db.sqlite3, which is in "
+		   "the container itself; to keep it, run \"swarmctl compose stop app\"");
+	assert_true(last->risk_report->is_held);
+	assert_false(only_risk()->is_guess);
+	assert_has(plan(ASKS, APP("app:2", DISPOSABLE("/srv"))), "loses its database");
+	assert_no_risk(plan(ASKS, APP("app:2", DISPOSABLE("/app"))));
+	assert_no_risk(plan(ASKS, APP("app:1", "")));
+}
+
+static void a_written_mount_elsewhere_does_not_excuse_it(void **state)
+{
+	(void)state;
+	up(DB("va"));
+	see_database("/app/db.sqlite3");
+	assert_has(plan(ASKS WRITTEN("va"), EDITED), "loses its database /app/db.sqlite3");
+}
+
+static void a_routine_update_takes_one_call(void **state)
+{
+	(void)state;
+	up(APP("app:1", ""));
+	assert_no_risk(apply(ASKS, APP("app:2", "")));
+	assert_false(last->risk_report->is_held);
+}
+
+static void the_dump_of_redis_is_a_cache(void **state)
+{
+	(void)state;
+	up(APP("app:1", ""));
+	see_database("/data/dump.rdb");
+	assert_no_risk(plan(ASKS, APP("app:2", "")));
+}
+
+static void the_databases_of_replicas_are_caches(void **state)
+{
+	(void)state;
+	up(WITH_IMAGE("shop_app", "replicas: 2", "app:1", ""));
+	see_database("/app/sessions.db");
+	assert_no_risk(plan(ASKS, WITH_IMAGE("shop_app", "replicas: 2", "app:2", "")));
 }
 
 int main(void)
@@ -210,8 +280,13 @@ int main(void)
 		CASE(a_rollback_setting_does_not_excuse_a_database),
 		CASE(starting_first_is_no_risk_without_a_server_a_write_or_an_edit),
 		CASE(a_database_beside_an_idle_mount_needs_a_yes),
-		CASE(with_unchanged_files_it_is_only_a_warning),
+		CASE(unchanged_files_do_not_excuse_it),
 		CASE(no_node_is_asked_about_a_container_that_stays),
+		CASE(a_database_without_any_mount_needs_a_yes),
+		CASE(a_written_mount_elsewhere_does_not_excuse_it),
+		CASE(a_routine_update_takes_one_call),
+		CASE(the_dump_of_redis_is_a_cache),
+		CASE(the_databases_of_replicas_are_caches),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

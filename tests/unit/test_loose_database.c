@@ -58,6 +58,7 @@ static void scratch_and_links_are_not(void **state)
 	assert_false(is_found("/app/empty.db", ""));
 	assert_false(is_found("/tmp/session.db", "x"));
 	assert_false(is_found("/root/.cache/fonts.db", "x"));
+	assert_false(is_found("/root/.mozilla/firefox/a/places.sqlite", "x"));
 	assert_false(is_found("/var/lib/rpm/rpmdb.sqlite", "x"));
 	assert_false(is_found("/app/link.db", NULL));
 }

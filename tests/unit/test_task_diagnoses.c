@@ -100,6 +100,9 @@ static const struct example {
 	{"unwritable-mount", "user 911,", "env PUID=911; env PGID=911; host d/ 755; mount /data d",
 	 "", "set setting-up"},
 
+	{"database-in-container", "database /app/db.sqlite3 is", "", "own /app/db.sqlite3 644 rows",
+	 "own /app/cache/pages.db 644 rows; image /app/seed.db 644 rows"},
+
 	{"stale-mount", "has been replaced", "host old 644; host new 644; set alive",
 	 "mount @/old new", "mount @/old old"},
 	{"stale-mount", "or removed", "host old 644; set alive", "mount @/old gone", ""},
@@ -242,6 +245,11 @@ static void make_file(const char *place, char *args)
 static void run_image(char *args)
 {
 	make_file("layer", args);
+}
+
+static void run_own(char *args)
+{
+	make_file("container/upper", args);
 }
 
 static void run_host(char *args)
@@ -447,7 +455,7 @@ static void play(const char *line)
 		{"run", run_run},     {"user", run_user},     {"env", run_env},
 		{"drop", run_drop},   {"log", run_log},       {"exit", run_exit},
 		{"check", run_check}, {"output", run_output}, {"listen", run_listen},
-		{"set", run_set},
+		{"set", run_set},     {"own", run_own},
 	};
 
 	if (*line != 0)
@@ -502,6 +510,7 @@ static Pb__TaskStatus *examine(const char *common, const char *variant)
 	f->program.capabilities = (uint64_t)scene.has_file_capability << CAP_NET_BIND_SERVICE;
 	f->mounts[f->n_mounts - 1].has_fixed_owners = scene.has_fixed_owners;
 	conditions_apply(f, found);
+	subject_find_database(&scene.subject, found);
 	facts_free(f);
 	json_decref(scene.config);
 	msg_free(&scene.revision->base);
