@@ -18,6 +18,7 @@
 #include "cli/deploy/wait_report.h"
 #include "cli/deploy/wait_routes.h"
 #include "cli/deploy/wait_scope.h"
+#include "cli/deploy/wait_scripts.h"
 #include "cli/output/aftermath.h"
 #include "cli/output/ansi.h"
 #include "cli/output/board.h"
@@ -328,6 +329,8 @@ int wait_conclude(struct waiting *waiting, const struct wait_scope *scope, uint6
 	kills_report_wait(waiting, scope, stack_id);
 	if (scope->overtaken != NULL)
 		return sw_fail(err, SW_EPRECOND, "%s", scope->overtaken);
+	const Pb__Service *half_set_up = scripts_report_failures(waiting->out, scope);
+
 	if (wait_report(waiting->out, scope, err) != 0) {
 		wait_diagnoses_explain_failure(waiting, scope);
 		if (scope->has_replaced_data)
@@ -335,6 +338,11 @@ int wait_conclude(struct waiting *waiting, const struct wait_scope *scope, uint6
 		return routes_explain_failure(waiting, scope, stack_id, err);
 	}
 	(void)wait_diagnoses_warn(waiting, scope);
+	if (half_set_up != NULL)
+		return sw_fail(err, SW_EPRECOND,
+			       "%s runs, but its init scripts did not complete; run: swarmctl "
+			       "service logs %s",
+			       half_set_up->spec->name, half_set_up->spec->name);
 	if (routes_await(waiting, scope, stack_id, &routes, err) != 0 ||
 	    aftermath_report(waiting, scope->watch, stack_id, scope->service_id,
 			     scope->terms.command_start_ms, prints_addresses, err) != 0)

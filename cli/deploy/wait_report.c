@@ -87,6 +87,30 @@ static void print_log_line(const ProtobufCMessage *m, void *arg)
 			(const char *)line->line.data);
 }
 
+void wait_report_output(const struct reporter *out, const struct wait_scope *scope,
+			const Pb__Task *t, int64_t until_ms, uint64_t deadline_ms)
+{
+	struct client_stream_ops ops = {.on_message = print_log_line};
+	const Pb__Service *s = watch_service(scope->watch, t->service_id);
+	sw_autofree char *task_name = task_short_name(t, s);
+	struct sw_id_text id = sw_id_format(t->id);
+	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
+	uint64_t now_ms = sw_mono_ms();
+	struct sw_error err;
+	int rc;
+
+	request.ref = id.text;
+	request.tail = LOG_TAIL_LINES;
+	request.until_ms = until_ms;
+	ops.timeout_ms = MAX(deadline_ms, now_ms + LOG_TIMEOUT_MIN_MS) - now_ms;
+	rc = client_call_streaming(scope->watch->client, METHOD_ServiceLogs, &request.base, &ops,
+				   &(struct log_tail){out->err, task_name}, &err);
+	if (rc != 0 && s != NULL && sw_code_is_retryable(rc))
+		fprintf(out->err,
+			"Can't read the output of %s (%s); try: swarmctl service logs %s\n",
+			task_name, err.msg, s->spec->name);
+}
+
 static void print_last_output(const struct reporter *out, const struct wait_scope *scope,
 			      const struct progress *p, uint64_t deadline_ms)
 {
@@ -96,27 +120,8 @@ static void print_last_output(const struct reporter *out, const struct wait_scop
 	if (t == NULL && scope->terms.start_is_enough && p->condition.failure.task != NULL &&
 	    task_has_run(p->condition.failure.task))
 		t = p->condition.failure.task;
-	if (t == NULL)
-		return;
-	struct client_stream_ops ops = {.on_message = print_log_line};
-	sw_autofree char *task_name =
-		task_short_name(t, watch_service(scope->watch, t->service_id));
-	struct sw_id_text id = sw_id_format(t->id);
-	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
-	uint64_t now_ms = sw_mono_ms();
-	struct sw_error err;
-	int rc;
-
-	request.ref = id.text;
-	request.tail = LOG_TAIL_LINES;
-	request.until_ms = task_failed_exit_ms(t);
-	ops.timeout_ms = MAX(deadline_ms, now_ms + LOG_TIMEOUT_MIN_MS) - now_ms;
-	rc = client_call_streaming(scope->watch->client, METHOD_ServiceLogs, &request.base, &ops,
-				   &(struct log_tail){out->err, task_name}, &err);
-	if (rc != 0 && sw_code_is_retryable(rc))
-		fprintf(out->err,
-			"Can't read the output of %s (%s); try: swarmctl service logs %s\n",
-			task_name, err.msg, p->condition.service->spec->name);
+	if (t != NULL)
+		wait_report_output(out, scope, t, task_failed_exit_ms(t), deadline_ms);
 }
 
 /* Says what runs after an update that has failed. */

@@ -11,3 +11,6 @@
  */
 int wait_report(const struct reporter *out, const struct wait_scope *scope,
 		struct sw_error *err) SW_MUST_CHECK;
+/** Prints the task's last lines up to `until_ms`, if that is not 0. `deadline_ms` is monotonic. */
+void wait_report_output(const struct reporter *out, const struct wait_scope *scope,
+			const Pb__Task *t, int64_t until_ms, uint64_t deadline_ms);
