@@ -488,8 +488,11 @@ Pb__Problem *finding_describe(const struct condition *c, const struct finding *f
 	} else if (may_cost_replicas) {
 		sw_autofree char *count =
 			format_count_with_verb(c->n_running, c->n_desired, "task");
+		/* Such a task's container does run. */
+		const Pb__Task *t = f->task ?: c->findings[FINDING_FAILING].task;
+		bool lacks_health = t != NULL && task_awaits_health(t) && !task_is_up(t);
 
-		problem_add_detail(p, "%s running.", count);
+		problem_add_detail(p, "%s %s.", count, lacks_health ? "healthy" : "running");
 	}
 	return p;
 }

@@ -686,6 +686,17 @@ static void a_single_restart_is_reported_in_the_singular(void **state)
 			    "1 restart so far. 1 of 2 tasks is running. swarmctl service logs web");
 }
 
+static void a_task_that_fails_its_health_check_is_not_said_to_be_down(void **state)
+{
+	(void)state;
+	put_task(2, 2, 2, NEW_REV,
+		 "desired: TASK_RUNNING state: TASK_STARTING health: HEALTH_UNHEALTHY "
+		 "reason: REASON_LEFT_UNHEALTHY message: \"its check fails\"");
+	fixture.now_ms += 10000;
+	assert_string_equal(details_text(),
+			    "Its check fails. 1 of 2 tasks is healthy. swarmctl service logs web");
+}
+
 /* `exit_age_ms` is negative if the node's clock is ahead. */
 static void put_task_awaiting_restart(int64_t exit_age_ms, const char *delay)
 {
@@ -851,6 +862,7 @@ int main(void)
 		TEST(a_problem_on_a_ready_node_does_not_mention_lost_tasks),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
 		TEST(a_single_restart_is_reported_in_the_singular),
+		TEST(a_task_that_fails_its_health_check_is_not_said_to_be_down),
 		TEST(a_crash_loop_says_when_the_next_try_is),
 		TEST(waiting_tasks_show_their_own_message_if_there_is_no_scheduler),
 		TEST(a_wait_for_data_offers_its_ways_on_as_choices),
