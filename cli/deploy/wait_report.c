@@ -211,7 +211,17 @@ static void print_consequences(const struct reporter *out, const struct wait_sco
 				"swarmctl stack data %s",
 				msg_kv_get(s->spec->labels, s->spec->n_labels, STACK_LABEL));
 		}
-		if (!scope->offers_undo || strstr(step, " rollback ") == NULL)
+		/* A stack's rollback has just failed, and the next one would keep that secret too. */
+		const char *secret = scope->excuses_jobs && strstr(step, " stack rollback ") != NULL
+					     ? way_back_find_edited_secret(scope->watch->client, s)
+					     : NULL;
+
+		if (secret != NULL)
+			fprintf(out->err,
+				"The secret %s has changed since the last deploy that worked. To "
+				"take that back, run: swarmctl secret rollback %s\n",
+				secret, secret);
+		else if (!scope->offers_undo || strstr(step, " rollback ") == NULL)
 			fprintf(out->err, "To %s, run: %s\n", describe_step(step), step);
 	} else if (s->block != PB__BLOCK__BLOCK_NONE) {
 		step = job_kill_command(s);

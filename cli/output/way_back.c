@@ -41,6 +41,35 @@ bool way_back_is_missing(struct client *client, uint64_t stack_id)
 	return way_back_judge(client, stack_id, NULL).has_no_way_back;
 }
 
+const char *way_back_find_edited_secret(struct client *client, const Pb__Service *failed)
+{
+	const Pb__ContainerSpec *c =
+		failed->spec->task != NULL ? failed->spec->task->container : NULL;
+	sw_auto(object_list) struct object_list list = {0};
+	struct sw_error ignored;
+	int64_t worked_ms = 0;
+
+	if (c == NULL || c->n_secrets == 0 ||
+	    client_list_filtered(client, PB__KIND__KIND_STACK_GENERATION, failed->stack_id,
+				 0 /* any service */, 0 /* any node */, &list, &ignored) != 0)
+		return NULL;
+	for (size_t i = 0; i < list.n_items; i++) {
+		const Pb__StackGeneration *g = (const Pb__StackGeneration *)list.items[i];
+
+		if (!g->failed && g->created_ms < failed->update->started_ms)
+			worked_ms = MAX(worked_ms, g->created_ms);
+	}
+	for (size_t i = 0; i < c->n_secrets; i++) {
+		sw_automsg Pb__Secret *secret = NULL;
+
+		if (client_get(client, PB__KIND__KIND_SECRET, c->secrets[i]->name, &secret,
+			       &ignored) == 0 &&
+		    secret->earlier_id != 0 && secret->created_ms > worked_ms)
+			return c->secrets[i]->name;
+	}
+	return NULL;
+}
+
 /* ---- after a change of data ---- */
 
 int way_back_list(struct client *client, const char *project, Pb__StackHistoryReply **ret,

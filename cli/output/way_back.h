@@ -21,6 +21,8 @@ void way_back_print_choices(const struct waiting *waiting);
 
 /** Whether "stack rollback" would be refused for lack of a generation. False if that is not known. */
 bool way_back_is_missing(struct client *client, uint64_t stack_id);
+/** Returns a secret of a paused service that a command has changed since the last deploy that worked, or NULL. */
+const char *way_back_find_edited_secret(struct client *client, const Pb__Service *failed);
 /** Says that too, and whether the rollback would be of no use to `failed`, which may be NULL. */
 struct finding_hints way_back_judge(struct client *client, uint64_t stack_id,
 				    const Pb__Service *failed);
