@@ -118,6 +118,12 @@ bool way_back_is_missing(struct client *client, uint64_t stack_id)
 	return false;
 }
 
+const char *way_back_find_edited_secret(struct client *client, const Pb__Service *failed)
+{
+	(void)client, (void)failed;
+	return NULL;
+}
+
 struct finding_hints way_back_judge(struct client *client, uint64_t stack_id,
 				    const Pb__Service *failed)
 {
