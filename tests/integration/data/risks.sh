@@ -254,17 +254,21 @@ check "and covers the next update" up
 check "it goes" laptop down -v
 
 echo "== a database in the container"
-notes() { write_project notes "app: {<<: *app, environment: {V: $1}, volumes: [\"blank:/data\"]}"; } # VERSION
+notes() { write_project notes "app: {<<: *app, environment: {V: $1}, volumes: [\"blank:/data\"]${2:+, $2}}"; } # VERSION [KEY]
 notes 1
 check "it is deployed" up
 check "its program writes elsewhere" inside notes_app 'mkdir -p /app/data && echo note >/app/data/notes.db'
 notes 2
 risk='hidden-data: .*/app/data/notes.db.* mount at /data'
 check "an update is stopped" refuses up
-check "the advice saves the files" follow_advice 'swarmctl cp [^"]+'
-check "they are on the laptop" output_is note cat saved/notes.db
-check "a write to the mount ends the doubt" inside notes_app 'echo row >/data/file'
-check "so the update goes on" up
+check "the advice saves the files" follow_advice 'swarmctl cp [^" ]+ - >saved.tar'
+check "they are on the laptop" output_is note tar -xOf saved.tar --wildcards '*notes.db'
+check "the mount is written to" inside notes_app 'echo row >/data/file'
+check "the node sees the database" within 90 output_matches "notes.db is in the container" laptop explain notes_app
+risk='hidden-data: .*/app/data/notes.db'
+check "which is still a risk" refuses up
+notes 2 'deploy: {labels: ["swarm.data:/app/data=disposable"]}'
+check "until the advised label says that nobody misses it" up
 check "it goes" laptop down -v
 
 echo "== false alarms"
