@@ -65,6 +65,8 @@ for snapshot in $(laptop stack backups -q); do
 done
 
 echo "== a node that is slow to freeze"
+# Restored data gets a backup by itself after five minutes, and that one would meet the lock in place of ours.
+check "the restored data is backed up" laptop stack backup
 # n3 can't begin a pause while its lock is held.
 exec 8>>"$run_dir/n3/run/pause"
 flock 8
