@@ -115,6 +115,15 @@ static void finish_update(int volume, struct data data)
 	stages_reach(&run.stages[volume], UPDATED + 1);
 }
 
+/* A node's parts freeze together, so one that leaves releases the others (joint_pause_give_up). */
+static bool has_lost_companion(int volume)
+{
+	for (int v = 0; v < N_VOLUMES; v++)
+		if (is_in_run(v) && source_of(v) == source_of(volume) && run.parts[v].is_alone)
+			return true;
+	return false;
+}
+
 /* Passes one message between the part and its source. */
 static void exchange(int volume)
 {
@@ -130,6 +139,8 @@ static void exchange(int volume)
 		stages_reach(&run.stages[volume], p->said = FROZEN);
 	} else if (p->said == p->answered && p->said < CAUGHT_UP) {
 		stages_reach(&run.stages[volume], p->said = p->said == 0 ? COPIED : CAUGHT_UP);
+	} else if (!p->is_captured && p->answered == CAUGHT_UP && has_lost_companion(volume)) {
+		leave_instant(volume);
 	} else if (verdict == STAGE_COMPLETE) {
 		p->answered = p->said;
 	} else if (!p->is_captured && stages_judge(run.stages, N_VOLUMES, FROZEN) == STAGE_BROKEN) {
