@@ -75,7 +75,10 @@ int preview_adapt_command(struct deploy_command *c, struct sw_error *err)
 /* A key for previews may not read the parent, and has no other project to mistake it for. */
 static int check_claim(struct cli *cli, const struct compose_result *files, struct sw_error *err)
 {
-	return client_is_scoped(cli->client) ? 0 : compose_check_claim(cli, files, err);
+	struct compose_result of_preview = *files;
+
+	of_preview.is_preview = true;
+	return client_is_scoped(cli->client) ? 0 : compose_check_claim(cli, &of_preview, err);
 }
 
 /* ---- up ---- */

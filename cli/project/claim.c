@@ -41,7 +41,8 @@ static bool file_differs(const char *dir_a, const char *dir_b, const char *name)
  * tells them apart is that their directories exist side by side, with different settings. Two checkouts
  * of one repository may be at different commits, so only their .env counts.
  */
-static enum identity_verdict compare_with_neighbors(const Pb__ProjectIdentity *known,
+static enum identity_verdict compare_with_neighbors(const struct compose_result *stack,
+						    const Pb__ProjectIdentity *known,
 						    const Pb__ProjectIdentity *here)
 {
 	static const char *const files[] = {".env", "compose.yaml", "compose.yml",
@@ -50,7 +51,8 @@ static enum identity_verdict compare_with_neighbors(const Pb__ProjectIdentity *k
 	size_t n_files = verdict == IDENTITY_SIMILAR ? SW_COUNT(files) : 1;
 	const Pb__ProjectCheckout *own = here->checkouts[0];
 
-	if (identity_has_directory_of(known, here))
+	/* A preview is meant to have other files, and changes nothing of the project itself. */
+	if (stack->is_preview || identity_has_directory_of(known, here))
 		return verdict;
 	for (size_t i = 0; i < known->n_checkouts; i++)
 		for (size_t k = 0; k < n_files && sw_streq(known->checkouts[i]->host, own->host);
@@ -152,7 +154,7 @@ static bool may_be_another(const struct compose_result *stack, const Pb__Project
 		return project->n_sources > 0;
 	sw_automsg Pb__ProjectIdentity *here = describe_here(stack);
 
-	return compare_with_neighbors(project->identity, here) == IDENTITY_OTHER;
+	return compare_with_neighbors(stack, project->identity, here) == IDENTITY_OTHER;
 }
 
 unsigned claim_needs(const struct compose_result *stack, const struct facts *facts)
@@ -189,7 +191,7 @@ int claim_stack(struct sending *s, struct sw_error *err)
 		infer_identity(s, &inferred);
 	known = project->identity ?: inferred;
 	if (is_guess && known != NULL)
-		verdict = compare_with_neighbors(known, s->here);
+		verdict = compare_with_neighbors(s->stack, known, s->here);
 	if (verdict == IDENTITY_OTHER)
 		rc = refuse_other_project(s, known, &is_free, err);
 	if (verdict == IDENTITY_SIMILAR) {
