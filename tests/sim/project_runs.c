@@ -130,6 +130,8 @@ static void exchange(int volume)
 	struct part *p = &run.parts[volume];
 	struct node *source = source_of(volume);
 	enum stage_verdict verdict = stages_judge(run.stages, N_VOLUMES, p->said ?: COPIED);
+	bool waits_in_vain =
+		!p->is_captured && p->answered == CAUGHT_UP && has_lost_companion(volume);
 
 	if (p->is_alone && source->frozen_since_ms == 0) {
 		finish_update(volume, source->shares[volume].data);
@@ -139,9 +141,7 @@ static void exchange(int volume)
 		stages_reach(&run.stages[volume], p->said = FROZEN);
 	} else if (p->said == p->answered && p->said < CAUGHT_UP) {
 		stages_reach(&run.stages[volume], p->said = p->said == 0 ? COPIED : CAUGHT_UP);
-	} else if (!p->is_captured && p->answered == CAUGHT_UP && has_lost_companion(volume)) {
-		leave_instant(volume);
-	} else if (verdict == STAGE_COMPLETE) {
+	} else if (verdict == STAGE_COMPLETE && !waits_in_vain) {
 		p->answered = p->said;
 	} else if (!p->is_captured && stages_judge(run.stages, N_VOLUMES, FROZEN) == STAGE_BROKEN) {
 		leave_instant(volume);
