@@ -137,7 +137,7 @@ async function testFortyNodes() {
 	await step('the chosen theme overrides the system setting and survives a reload', async () => {
 		await page.click('#theme');
 		await page.reload();
-		await page.waitForVisible('.event-list li');
+		await page.waitForVisible('.service');
 		assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), 'dark');
 		await page.evaluate(() => { document.documentElement.dataset.theme = ''; });
 	});
