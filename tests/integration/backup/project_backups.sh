@@ -162,7 +162,8 @@ check "the earlier data is restored" laptop stack restore shop --snapshot "$firs
 check "all of it" output_is first read_all shop
 
 echo "== a full target"
-# A scheduled backup that still ran would itself remove what "keep" no longer asks for. The restore has ended the last one.
+# A scheduled backup that the restore has interrupted begins again, and would itself remove what "keep" no longer asks for.
+check "a backup by hand comes after any scheduled one" laptop stack backup
 check "the project keeps fewer" env KEEP=1 "$lab_script" laptop up -d
 check "the data outgrows it" laptop exec shop_db sh -c 'head -c 60000000 /dev/urandom >/data/big'
 check "the backup fails" output_matches "no space left" not laptop stack backup
