@@ -32,8 +32,18 @@ remove_leftovers() {
 	rm -rf --one-file-system /run/swarm
 }
 
-# A volume may be a mounted network file system, whose files --one-file-system protects.
+# The projects' data may be the only copy, so it stays. So does any file system that is mounted below these folders.
 purge_data() {
-	rm -rf --one-file-system /var/lib/swarm /etc/swarm /var/cache/swarm-upload /var/cache/swarm-build \
+	state=/var/lib/swarm
+	rm -rf --one-file-system /etc/swarm /var/cache/swarm-upload /var/cache/swarm-build \
 		/var/lib/systemd/timers/stamp-swarm-backup.timer
+	[ -d $state ] || return 0
+	set --
+	for folder in volumes volume-disks projects; do
+		[ ! -e $state/$folder ] || [ -z "$(find $state/$folder/ ! -type d -print -quit)" ] ||
+			set -- "$@" ! -path $state/$folder ! -path "$state/$folder/*"
+	done
+	LC_ALL=C find $state/ -xdev -mindepth 1 "$@" -delete || true
+	rmdir $state 2>/dev/null || [ $# = 0 ] ||
+		echo "The volumes and the projects' files stay in $state. To delete them too: rm -rf --one-file-system $state"
 }

@@ -37,7 +37,7 @@ add_release() { # VERSION
 
 mkdir -p "$root"/{bin,dev,tmp,release,run/systemd/system,etc/ssl/certs/a,usr/share/zoneinfo/UTC}
 for tool in sh cat chmod cp cut dirname env find flock grep gzip id install ls mkdir mktemp mv readlink \
-	rm sed sha256sum sort tail tar tee timeout touch tr; do
+	rm rmdir sed sha256sum sort tail tar tee timeout touch tr; do
 	cp "$(type -P $tool)" "$root/bin"
 done
 ldd "$root"/bin/* | grep -oP '\s\K/\S+' | sort -u | xargs cp --parents -t "$root"
@@ -129,8 +129,17 @@ check "the agent is stopped" output_matches "disable swarm-agentd.*stop swarm-ag
 check "identity and configuration are kept" in_root ls /var/lib/swarm/identity/cert.pem /etc/swarm/agent.conf
 check "the node is installed again" installer --from file:/release --method archive
 mkdir -p "$root"/var/cache/swarm-build/release-1.9 # as deploy/start leaves it
+mkdir -p "$root"/var/lib/swarm/{volumes/.mirrors,projects}
 check "it is purged" in_root $program_dir/setup purge
 check "none of our files are left" output_is "" in_root find /etc /usr /var -name '*swarm*'
+check "the node is installed once more" installer --from file:/release --method archive
+data=(volumes/db/_data/rows projects/shop/files/upload$'\xff' volume-disks/a/data)
+for file in "${data[@]}" identity/key.pem images/layer; do install -D /dev/null "$root/var/lib/swarm/$file"; done
+mkdir "$root/var/lib/swarm/volumes/db/_data/empty"
+check "a purge says where the data stays" output_matches "rm -rf .*/var/lib/swarm" in_root $program_dir/setup purge
+check "all of it stays" env -C "$root/var/lib/swarm" ls -d "${data[@]}" volumes/db/_data/empty
+check "and nothing else does" output_is "projects,volume-disks,volumes" eval 'ls -A "$root/var/lib/swarm" | paste -sd ,'
+rm -r "$root/var/lib/swarm"
 
 echo "== apt's lists are locked"
 touch "$root"/release/swarm{ctl,-node}_1.9_amd64.deb
