@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "proto/condition/known_servers.h"
 #include "proto/data/access.h"
 #include "proto/deploy/risk.h"
 #include "proto/msg.h"
@@ -170,17 +171,22 @@ bool review_wants_facts(const struct data_review *r)
 	return risk_report_has_wishes(r->report);
 }
 
+static bool overlaps_target(const char *path, const char *target)
+{
+	sw_autofree char *clean = sw_path_clean_absolute(path);
+
+	return sw_streq(clean, target) || targets_are_nested(clean, target);
+}
+
 bool review_is_store(struct data_review *r, const Pb__Service *s, const char *target)
 {
 	const Pb__ImageFacts *image = review_ask_image(r, s->spec->task->container->image);
+	sw_autofree char *moved = known_server_find_moved_data(s->spec->task->container);
 
-	for (size_t i = 0; image != NULL && i < image->n_volumes; i++) {
-		sw_autofree char *volume = sw_path_clean_absolute(image->volumes[i]);
-
-		if (sw_streq(volume, target) || targets_are_nested(volume, target))
+	for (size_t i = 0; image != NULL && i < image->n_volumes; i++)
+		if (overlaps_target(image->volumes[i], target))
 			return true;
-	}
-	return false;
+	return moved != NULL && *moved == '/' && overlaps_target(moved, target);
 }
 
 /* ---- places, which depend on those facts ---- */

@@ -18,7 +18,7 @@ bool review_copy_is_written(struct data_review *r, const Pb__VolumeCopy *c);
 const Pb__AccessFacts *review_ask_access(struct data_review *r, const Pb__AccessFacts *question);
 /** Returns a file of a database in the task's own files. Asks the caller, and guesses that there is none. */
 const char *review_ask_loose_database(struct data_review *r, const Pb__Task *t);
-/** Whether a VOLUME of the service's image says that its program keeps its state at `target`. Guesses no. */
+/** Whether a VOLUME of the image, or a setting such as PGDATA, puts the program's state at `target`. Guesses no. */
 bool review_is_store(struct data_review *r, const Pb__Service *s, const char *target);
 /** Returns the places of a slot as the store has them. They are valid until review_compare ends. */
 const struct places *review_places_before(struct data_review *r, const Pb__Service *s,

@@ -42,6 +42,26 @@ const struct known_server *known_server_find(const Pb__ContainerSpec *c)
 	return NULL;
 }
 
+char *known_server_find_moved_data(const Pb__ContainerSpec *c)
+{
+	if (known_server_find(c) == NULL)
+		return NULL;
+	for (size_t i = 0; i < c->n_command; i++) {
+		/* One word may be a whole command line for a shell. */
+		const char *option =
+			strstr(c->command[i], "--datadir") ?: strstr(c->command[i], "--dbpath");
+
+		if (option == NULL)
+			continue;
+		const char *end = option + strcspn(option, "= ");
+		const char *next_word = i + 1 < c->n_command ? c->command[i + 1] : "";
+		const char *value = *end != 0 ? end + 1 : next_word;
+
+		return sw_strndup(value, strcspn(value, " "));
+	}
+	return sw_strdup(spec_get_variable(c, "PGDATA"));
+}
+
 bool known_server_is_official(const Pb__ContainerSpec *c)
 {
 	sw_autofree char *full = image_full_name(c->image);

@@ -17,5 +17,7 @@ struct known_server {
 
 /** Returns NULL if the container is none of them. */
 const struct known_server *known_server_find(const Pb__ContainerSpec *c);
+/** Returns the folder that PGDATA, --datadir or --dbpath gives a database, or NULL. The caller frees it. */
+char *known_server_find_moved_data(const Pb__ContainerSpec *c);
 /** Whether the image is one of Docker Hub's library, whose paths and settings are known. */
 bool known_server_is_official(const Pb__ContainerSpec *c);

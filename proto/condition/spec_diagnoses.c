@@ -184,14 +184,10 @@ static const char *find_writable_mount(const Pb__ContainerSpec *c, const char *w
 static const char *find_data_dir(const Pb__ContainerSpec *c)
 {
 	const struct known_server *server = known_server_find(c);
+	sw_autofree char *moved = known_server_find_moved_data(c);
 
-	if (server == NULL || !known_server_is_official(c) ||
-	    spec_get_variable(c, "PGDATA") != NULL)
+	if (server == NULL || !known_server_is_official(c) || moved != NULL)
 		return NULL;
-	for (size_t i = 0; i < c->n_command; i++)
-		if (strstr(c->command[i], "datadir") != NULL ||
-		    strstr(c->command[i], "dbpath") != NULL)
-			return NULL;
 	if (!image_has_word(c->image, "postgres"))
 		return server->data_dir;
 	/* Version 18 has moved it, and refuses to start with a volume at the former place. */

@@ -79,6 +79,45 @@ static void replicas_that_share_uploads_draw_only_a_warning(void **state)
 	assert_false(unknown->risk_report->risks[0]->is_guess);
 }
 
+static bool is_scaling_only_a_warning(const char *services)
+{
+	up(services);
+	sw_automsg Pb__IdReply *reply = scale_to_two(
+		"", IMAGE("postgres", "volumes: \"/pg\"") IMAGE("mysql", "volumes: \"/my\"")
+			    IMAGE("mongo", "volumes: \"/mo\"") WRITTEN("va"));
+
+	assert_int_equal(reply->risk_report->n_risks, 1);
+	return reply->risk_report->risks[0]->is_guess;
+}
+
+static void pgdata_says_where_a_database_is(void **state)
+{
+	(void)state;
+	assert_false(is_scaling_only_a_warning(
+		PG("postgres", VOLUME_AT("va", "/data") "env: \"PGDATA=/data/pg/\"")));
+}
+
+static void datadir_says_where_a_database_is(void **state)
+{
+	(void)state;
+	assert_false(is_scaling_only_a_warning(PG(
+		"mysql", VOLUME_AT("va", "/data") "command: \"mysqld --datadir=/data --ansi\"")));
+}
+
+static void dbpath_says_where_a_database_is(void **state)
+{
+	(void)state;
+	assert_false(is_scaling_only_a_warning(
+		PG("mongo", VOLUME_AT("va", "/data") "command: \"--dbpath\" command: \"/data\"")));
+}
+
+static void a_folder_beside_the_database_may_be_shared(void **state)
+{
+	(void)state;
+	assert_true(is_scaling_only_a_warning(
+		PG("postgres", VOLUME_AT("va", "/data") "env: \"PGDATA=/database\"")));
+}
+
 static Pb__IdReply *mount_other_volume(const char *terms)
 {
 	sw_autofree char *text =
@@ -273,6 +312,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		CASE(a_caller_that_asks_for_no_facts_needs_a_yes_too),
 		CASE(scaling_a_database_needs_a_yes),
+		CASE(pgdata_says_where_a_database_is),
+		CASE(datadir_says_where_a_database_is),
+		CASE(dbpath_says_where_a_database_is),
+		CASE(a_folder_beside_the_database_may_be_shared),
 		CASE(replicas_that_share_uploads_draw_only_a_warning),
 		CASE(an_update_of_one_service_is_held_and_offers_no_carry),
 		CASE(the_socket_is_only_warned_of_a_risk_that_needs_facts),
