@@ -198,8 +198,8 @@ char **compose_peek_variables(const struct compose_options *options);
 const char *compose_find_value(char *const *pairs, const char *name);
 /** Looks a name up in compose_result.variables, and then in the shell's variables. */
 const char *compose_get_variable(char *const *variables, const char *name);
-/** Whether a file of this name in the project's directory is loaded without being named. */
-bool compose_is_default_override(const char *name);
+/** The files that are loaded without being named: the first that exists of each list. Both end with NULL. */
+extern const char *const compose_default_names[], *const compose_override_names[];
 /** Whether Compose takes a variable's value, which may be NULL, for a yes. */
 bool compose_value_is_on(const char *value);
 /** Under Compose's rules: whether the files define the service, in any profile. */

@@ -5,16 +5,11 @@
 
 enum { SEARCH_DEPTH_MAX = 64 }; /* directories to search, including the current one */
 
-static const char *const default_names[] = {"compose.yaml", "compose.yml", "docker-compose.yml",
-					    "docker-compose.yaml", NULL};
-static const char *const override_names[] = {"compose.override.yml", "compose.override.yaml",
-					     "docker-compose.override.yml",
-					     "docker-compose.override.yaml", NULL};
-
-bool compose_is_default_override(const char *name)
-{
-	return sw_strv_has((char *const *)override_names, name);
-}
+const char *const compose_default_names[] = {"compose.yaml", "compose.yml", "docker-compose.yml",
+					     "docker-compose.yaml", NULL};
+const char *const compose_override_names[] = {"compose.override.yml", "compose.override.yaml",
+					      "docker-compose.override.yml",
+					      "docker-compose.override.yaml", NULL};
 
 static bool file_exists(struct compose_loader *l, const char *path)
 {
@@ -76,12 +71,12 @@ char **find_default_stack_files(const struct scope *cwd_scope)
 		return sw_strv_split(file_list, sw_is_empty(separator) ? ':' : *separator);
 	for (int i = 0; i < SEARCH_DEPTH_MAX; i++) {
 		sw_autofree char *file = find_first_existing_file(cwd_scope->loader, directory,
-								  default_names),
+								  compose_default_names),
 				 *parent = NULL;
 
 		if (file != NULL) {
 			sw_autofree char *override = find_first_existing_file(
-				cwd_scope->loader, directory, override_names);
+				cwd_scope->loader, directory, compose_override_names);
 			char **files = sw_strv_add(NULL, file);
 
 			return override != NULL ? sw_strv_add(files, override) : files;

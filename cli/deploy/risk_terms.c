@@ -217,8 +217,8 @@ void risk_terms_add_present_files(Pb__RiskTerms *terms, const struct compose_res
 			continue;
 		sw_autofree char *path = sw_path_resolve(project->project_dir, name);
 		/* Nobody forgets a file that is loaded by default. CI names its files to do without it. */
-		bool is_somebody_elses =
-			compose_is_default_override(name) && !was_deployed_from_here(facts, path);
+		bool is_somebody_elses = sw_strv_has((char *const *)compose_override_names, name) &&
+					 !was_deployed_from_here(facts, path);
 
 		if (!is_somebody_elses && sw_path_exists(path))
 			msg_add_str(&terms->present_files, &terms->n_present_files, name);

@@ -2,10 +2,10 @@
 #include "cli/project/internal.h"
 
 #include "base/assert.h"
-#include "base/fs.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
+#include "base/text.h"
 #include "cli/project/identity.h"
 #include "proto/msg.h"
 
@@ -26,39 +26,64 @@ static Pb__ProjectIdentity *describe_here(const struct compose_result *stack)
 	return here;
 }
 
-/* Whether both directories have the file, each with its own content. */
-static bool file_differs(const char *dir_a, const char *dir_b, const char *name)
+/* Returns the file's text without what depends on the editor that saved it, or NULL. */
+static char *read_settings(const char *dir, const char *name)
 {
-	sw_autofree char *path_a = sw_path_resolve(dir_a, name), *a = NULL;
-	sw_autofree char *path_b = sw_path_resolve(dir_b, name), *b = NULL;
+	sw_autofree char *path = sw_path_resolve(dir, name);
+	char *text = NULL;
+	size_t len = 0, n_kept = 0;
 
-	return sw_read_file(path_a, SETTINGS_MAX_BYTES, &a, NULL, NULL) == 0 &&
-	       sw_read_file(path_b, SETTINGS_MAX_BYTES, &b, NULL, NULL) == 0 && !sw_streq(a, b);
+	if (sw_text_read_file(path, SETTINGS_MAX_BYTES, &text, &len, &(struct sw_error){0}) != 0)
+		return NULL;
+	for (size_t i = 0; i < len; i++)
+		if (text[i] != '\r')
+			text[n_kept++] = text[i];
+	while (n_kept > 0 && text[n_kept - 1] == '\n')
+		n_kept--;
+	text[n_kept] = 0;
+	return text;
+}
+
+/* Whether both directories have one of the files, each with its own content. */
+static bool any_file_differs(const char *dir_a, const char *dir_b, const char *const *names)
+{
+	for (; *names != NULL; names++) {
+		sw_autofree char *a = read_settings(dir_a, *names),
+				 *b = read_settings(dir_b, *names);
+
+		if (a != NULL && b != NULL && !sw_streq(a, b))
+			return true;
+	}
+	return false;
 }
 
 /*
  * Two sites that were made from one template have the same services, and perhaps the same origin. What
  * tells them apart is that their directories exist side by side, with different settings. Two checkouts
- * of one repository may be at different commits, so only their .env counts.
+ * of one repository may be at different commits, so only the files that git seldom has count for them.
  */
 static enum identity_verdict compare_with_neighbors(const struct compose_result *stack,
 						    const Pb__ProjectIdentity *known,
 						    const Pb__ProjectIdentity *here)
 {
-	static const char *const files[] = {".env", "compose.yaml", "compose.yml",
-					    "docker-compose.yaml", "docker-compose.yml"};
+	static const char *const env_names[] = {".env", NULL};
 	enum identity_verdict verdict = identity_compare(known, here);
-	size_t n_files = verdict == IDENTITY_SIMILAR ? SW_COUNT(files) : 1;
 	const Pb__ProjectCheckout *own = here->checkouts[0];
 
 	/* A preview is meant to have other files, and changes nothing of the project itself. */
 	if (stack->is_preview || identity_has_directory_of(known, here))
 		return verdict;
-	for (size_t i = 0; i < known->n_checkouts; i++)
-		for (size_t k = 0; k < n_files && sw_streq(known->checkouts[i]->host, own->host);
-		     k++)
-			if (file_differs(known->checkouts[i]->directory, own->directory, files[k]))
-				return IDENTITY_OTHER;
+	for (size_t i = 0; i < known->n_checkouts; i++) {
+		const char *theirs = known->checkouts[i]->directory;
+
+		if (!sw_streq(known->checkouts[i]->host, own->host))
+			continue;
+		if (any_file_differs(theirs, own->directory, env_names) ||
+		    any_file_differs(theirs, own->directory, compose_override_names) ||
+		    (verdict == IDENTITY_SIMILAR &&
+		     any_file_differs(theirs, own->directory, compose_default_names)))
+			return IDENTITY_OTHER;
+	}
 	return verdict;
 }
 
