@@ -61,7 +61,7 @@ echo "services: {}" >compose.override.yml && echo "volumes: {}" >../../twin/shop
 check "or its own override" output_matches "$refusal" from twin/shop not laptop down -v
 rm compose.override.yml ../../twin/shop/compose.override.yml
 echo SITE=a >.env && printf '\xef\xbb\xbfSITE=a' >../../twin/shop/.env && sed -i 's/$/\r/' ../../twin/shop/compose.yaml
-check "a copy that was only saved on Windows is not" output_lacks "another project" from twin/shop laptop up -d --dry-run
+check "a copy that was only saved on Windows is not" output_matches "taken for a copy" from twin/shop laptop up -d --dry-run
 rm .env
 
 echo "== moves and restores"
