@@ -72,6 +72,7 @@ struct record {
 	struct sw_strmap filled, empty; /* sets of "SERVICE NAME" */
 	struct sw_strmap filled_names;  /* a set, whatever the service */
 	struct sw_strmap services;      /* a set of those that have an entry */
+	struct sw_strmap defaults; /* a set of "SERVICE NAME", for the defaults that are taken */
 };
 
 static struct record record_make(const Pb__VariableUse *uses)
@@ -85,8 +86,10 @@ static struct record record_make(const Pb__VariableUse *uses)
 		sw_autofree char *key = variable_use_format(use.service, use.name, NULL);
 
 		/* That a default was taken matters only to the deploy at hand, and is not stored. */
-		if (!is_filled && sw_skip_prefix(use.name, DEFAULTED_PREFIX) != NULL)
+		if (!is_filled && sw_skip_prefix(use.name, DEFAULTED_PREFIX) != NULL) {
+			sw_strmap_set(&record.defaults, key, NULL);
 			continue;
+		}
 		sw_strmap_set(is_filled ? &record.filled : &record.empty, key, NULL);
 		sw_strmap_set(&record.services, use.service, NULL);
 		if (is_filled)
@@ -101,6 +104,7 @@ static void record_fini(struct record *record)
 	sw_strmap_fini(&record->empty, NULL);
 	sw_strmap_fini(&record->filled_names, NULL);
 	sw_strmap_fini(&record->services, NULL);
+	sw_strmap_fini(&record->defaults, NULL);
 }
 
 static const Pb__Service *if_live(const void *object)
@@ -254,6 +258,20 @@ static void take_entries(const struct data_review *r, const struct sw_strmap *fr
 	}
 }
 
+/* A value that was meant to last still is after a deploy that has had it from the shell. */
+static void keep_lasting_values(const struct data_review *r, const struct record *before,
+				const struct record *now, struct record *next)
+{
+	for (size_t i = 0; i < before->filled.n_entries; i++) {
+		const char *key = before->filled.entries[i].key;
+		sw_auto(variable_use) struct variable_use use = variable_use_parse(key);
+
+		if (sw_skip_prefix(use.name, DEFAULTED_PREFIX) != NULL &&
+		    !sw_strmap_has(&now->defaults, key) && find_change(r, use.service).new != NULL)
+			sw_strmap_set(&next->filled, key, NULL);
+	}
+}
+
 Pb__VariableUse *lost_variables_make_record(const struct data_review *r, const Pb__VariableUse *old)
 {
 	sw_auto(record) struct record before = record_make(old), next = {0};
@@ -264,6 +282,7 @@ Pb__VariableUse *lost_variables_make_record(const struct data_review *r, const P
 	take_entries(r, &now.empty, /* of_new_specs */ true, &next.empty);
 	take_entries(r, &before.filled, /* of_new_specs */ false, &next.filled);
 	take_entries(r, &before.empty, /* of_new_specs */ false, &next.empty);
+	keep_lasting_values(r, &before, &now, &next);
 	/* A deploy that changes nothing gives a stack of release 0.6 its record. */
 	take_entries(r, &now.filled, /* of_new_specs */ false, &next.filled);
 	if (next.filled.n_entries + next.empty.n_entries == 0)

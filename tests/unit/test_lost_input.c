@@ -184,6 +184,12 @@ static void a_default_replaces_no_lasting_value_unasked(void **state)
 	DEPLOY(edited, .dotenv = "DEBUG=false");
 	assert_int_equal(try_roll_back(), 0);
 	assert_has(PLAN(debug), "lost-variable: DEBUG");
+	/* The advice names the shell. */
+	DEPLOY(edited, "DEBUG=false");
+	assert_has(PLAN(edited), "lost-variable: DEBUG");
+	DEPLOY(edited);
+	DEPLOY(debug, "DEBUG=1");
+	assert_passes(PLAN(debug));
 }
 
 static void an_env_file_may_empty_a_value_too(void **state)
