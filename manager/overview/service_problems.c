@@ -475,6 +475,11 @@ static char *find_culprit(const Pb__Service *s)
 	return s->update != NULL ? rollback_find_culprit(s->update) : NULL;
 }
 
+static bool has_ended_before(const Pb__UpdateStatus *u, const Pb__UpdateStatus *other)
+{
+	return other != NULL && u->completed_ms != 0 && u->completed_ms < other->started_ms;
+}
+
 static void name_followers(const struct survey *sv, Pb__Problem *problem, const Pb__Service *failed)
 {
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(1 << 16);
@@ -487,7 +492,7 @@ static void name_followers(const struct survey *sv, Pb__Problem *problem, const 
 		sw_autofree char *culprit = find_culprit(s);
 
 		if (culprit != NULL && sw_streq(culprit, failed->spec->name) &&
-		    n++ < PROBLEM_NAMES_MAX)
+		    !has_ended_before(s->update, failed->update) && n++ < PROBLEM_NAMES_MAX)
 			sw_buf_addf(&names, "%s%s", n > 1 ? ", " : "", s->spec->name);
 	}
 	if (n > 0)

@@ -345,6 +345,20 @@ static void status_blames_the_service_that_has_failed(void **state)
 	assert_lacks(status(), "stack rollback shop\n");
 }
 
+static void status_names_no_service_of_an_earlier_rollback(void **state)
+{
+	(void)state;
+	release(APP("app:1"));
+	up(APP("app:2"));
+	crash("worker");
+	let_seconds_pass(8);
+	up(RUN("web", "app:1", "", "") RUN("worker", "app:3", "", ""));
+	crash("worker");
+	let_seconds_pass(8);
+	assert_has(status(), "shop_worker was rolled back");
+	assert_lacks(status(), "Rolled back with it");
+}
+
 static void status_offers_a_rollback_while_a_failed_release_runs(void **state)
 {
 	(void)state;
@@ -433,6 +447,7 @@ int main(void)
 		TEST(so_does_a_failed_deploy_unless_another_program_has_the_new),
 		TEST(a_guard_goes_only_once_the_release_has_succeeded),
 		TEST(status_blames_the_service_that_has_failed),
+		TEST(status_names_no_service_of_an_earlier_rollback),
 		TEST(status_offers_a_rollback_while_a_failed_release_runs),
 		TEST(a_migration_goes_on_while_other_data_is_adopted),
 		TEST(a_migration_is_owed_only_if_its_own_data_returns),
