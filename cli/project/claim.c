@@ -2,6 +2,7 @@
 #include "cli/project/internal.h"
 
 #include "base/assert.h"
+#include "base/fs.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
@@ -44,17 +45,22 @@ static char *read_settings(const char *dir, const char *name)
 	return text;
 }
 
-/* Whether both directories have one of the files, each with its own content. */
-static bool any_file_differs(const char *dir_a, const char *dir_b, const char *const *names)
+/* Returns the text of the first of the files that the directory has, or NULL. */
+static char *read_first(const char *dir, const char *const *names)
 {
-	for (; *names != NULL; names++) {
-		sw_autofree char *a = read_settings(dir_a, *names),
-				 *b = read_settings(dir_b, *names);
+	char *text = NULL;
 
-		if (a != NULL && b != NULL && !sw_streq(a, b))
-			return true;
-	}
-	return false;
+	for (; text == NULL && *names != NULL; names++)
+		text = read_settings(dir, *names);
+	return text;
+}
+
+/* A file that is only missing here was forgotten, which a deploy's risks say better. */
+static bool has_own_file(const char *dir, const char *other_dir, const char *const *names)
+{
+	sw_autofree char *own = read_first(dir, names), *other = read_first(other_dir, names);
+
+	return own != NULL && !sw_streq(own, other ?: "");
 }
 
 /*
@@ -75,13 +81,19 @@ static enum identity_verdict compare_with_neighbors(const struct compose_result 
 		return verdict;
 	for (size_t i = 0; i < known->n_checkouts; i++) {
 		const char *theirs = known->checkouts[i]->directory;
+		sw_autofree char *their_env = sw_path_resolve(theirs, ".env");
 
 		if (!sw_streq(known->checkouts[i]->host, own->host))
 			continue;
-		if (any_file_differs(theirs, own->directory, env_names) ||
-		    any_file_differs(theirs, own->directory, compose_override_names) ||
-		    (verdict == IDENTITY_SIMILAR &&
-		     any_file_differs(theirs, own->directory, compose_default_names)))
+		sw_autofree char *their_file = read_first(theirs, compose_default_names);
+
+		/* The project has moved from there. */
+		if (their_file == NULL && !sw_path_exists(their_env))
+			continue;
+		if (has_own_file(own->directory, theirs, env_names) ||
+		    has_own_file(own->directory, theirs, compose_override_names) ||
+		    (verdict == IDENTITY_SIMILAR && their_file != NULL &&
+		     has_own_file(own->directory, theirs, compose_default_names)))
 			return IDENTITY_OTHER;
 	}
 	return verdict;

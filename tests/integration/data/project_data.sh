@@ -56,10 +56,12 @@ mkdir -p ../../twin/shop && sed 's/sleep 1000/sleep 2000/' compose.yaml >../../t
 check "so is a neighbor that was made from the same file" output_matches "$refusal" from twin/shop not up
 cp compose.yaml ../../twin/shop && echo SITE=a >.env && echo SITE=b >../../twin/shop/.env
 check "or that has only its own .env" output_matches "$refusal" from twin/shop not laptop down -v
-rm .env ../../twin/shop/.env
-echo "services: {}" >compose.override.yml && echo "volumes: {}" >../../twin/shop/compose.override.yml
+rm .env
+check "also if the first has none" output_matches "$refusal" from twin/shop not up
+rm ../../twin/shop/.env
+echo "volumes: {}" >../../twin/shop/compose.override.yml
 check "or its own override" output_matches "$refusal" from twin/shop not laptop down -v
-rm compose.override.yml ../../twin/shop/compose.override.yml
+rm ../../twin/shop/compose.override.yml
 echo SITE=a >.env && printf '\xef\xbb\xbfSITE=a' >../../twin/shop/.env && sed -i 's/$/\r/' ../../twin/shop/compose.yaml
 check "a copy that was only saved on Windows is not" output_matches "taken for a copy" from twin/shop laptop up -d --dry-run
 rm .env
