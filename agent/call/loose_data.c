@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "proto/data/access.h"
 #include "proto/msg.h"
 #include "runtime/container/loose_database.h"
@@ -34,8 +35,9 @@ void loose_data_search(struct rt_files *const *files, Pb__NodeUsage *reply)
 {
 	for (size_t i = 0; i < reply->n_loose; i++) {
 		uint64_t deadline_ms = sw_mono_ms() + SEARCH_MS / reply->n_loose;
-		sw_autofree char *path =
-			files[i] != NULL ? rt_files_find_database(files[i], deadline_ms) : NULL;
+		sw_autostrv char **paths =
+			files[i] != NULL ? rt_files_find_databases(files[i], 1, deadline_ms) : NULL;
+		const char *path = paths != NULL ? paths[0] : NULL;
 
 		if (path != NULL)
 			msg_set_str(&reply->loose[i]->path,

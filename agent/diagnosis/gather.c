@@ -476,13 +476,15 @@ struct facts *facts_gather(const struct subject *s)
 
 void subject_find_database(const struct subject *s, Pb__TaskStatus *status)
 {
-	sw_autofree char *path = rt_files_find_database(&(struct rt_files){.dir = s->dir},
-							sw_mono_ms() + DATABASE_SEARCH_MS);
+	sw_autostrv char **paths = rt_files_find_databases(&(struct rt_files){.dir = s->dir},
+							   TASK_DIAGNOSES_MAX - status->n_diagnoses,
+							   sw_mono_ms() + DATABASE_SEARCH_MS);
 
-	if (path != NULL && status->n_diagnoses < TASK_DIAGNOSES_MAX)
+	for (size_t i = 0; i < sw_strv_len(paths); i++)
 		msg_add(&status->diagnoses, &status->n_diagnoses,
-			DIAGNOSIS("database-in-container",
-				  access_example_is_plain(path) ? path : ACCESS_UNNAMED_EXAMPLE));
+			DIAGNOSIS("database-in-container", access_example_is_plain(paths[i])
+								   ? paths[i]
+								   : ACCESS_UNNAMED_EXAMPLE));
 }
 
 void facts_free(struct facts *f)

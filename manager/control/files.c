@@ -16,6 +16,8 @@
 #include "manager/control/container/secret_variables.h"
 #include "manager/control/deploy/programs.h"
 #include "manager/control/deploy/redeploy.h"
+#include "manager/control/operator/scoped_writes.h"
+#include "manager/data/review.h"
 #include "manager/store/object_uses.h"
 #include "proto/compose_rules.h"
 #include "proto/expand.h"
@@ -165,6 +167,9 @@ int ctl_update_file(struct control *c, struct store_tx *tx, Pb__Kind kind, const
 			redeploy_order_file_updates(tx);
 			programs_join_file_updates(c, tx);
 			release_rename(tx, old->stack_id);
+			/* Another project's file is refused without a word about its services. */
+			if ((rc = review_file_update(tx, err)) != 0)
+				rc = ctl_check_tx(c, tx, err) ?: rc;
 		}
 		id_reply->id = id;
 		secret_variables_add_warnings(c, tx, &id_reply->warnings, &id_reply->n_warnings);

@@ -45,6 +45,8 @@ static void check_volume_path(struct data_review *r, const Pb__DataPlace *was,
 	const struct places *after = review_places_after(r, next, was->slot);
 	const struct place *now = places_find_name(after, c->name);
 
+	if (moved_data_is_in(next, after, c->name))
+		return;
 	/* The first look saves asking for the old image. */
 	if (now == NULL || find_bare_volume(after, image, NULL, was, c->name) == NULL)
 		return;

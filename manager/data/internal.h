@@ -111,6 +111,9 @@ void second_writers_find(struct data_review *r);
 void splits_find(struct data_review *r);
 void overlaps_find(struct data_review *r);
 void loose_data_find(struct data_review *r);
+void moved_data_find(struct data_review *r);
+/** Whether PGDATA or its like puts the service's files into the data `name`, among these places. */
+bool moved_data_is_in(const Pb__Service *s, const struct places *places, const char *name);
 void former_stacks_find(struct data_review *r);
 void newer_backups_find(struct data_review *r);
 /** For data that stays with a service: judges what the service's next image will make of it. */

@@ -18,8 +18,8 @@
 
 static bool discards_containers(const struct data_review *r, const struct service_change *c)
 {
-	if (c->old == NULL || c->new == NULL || service_is_job(c->old))
-		return false;
+	if (c->new->spec->replicas == 0 && c->old->spec->replicas > 0 && !service_is_global(c->new))
+		return true;
 	const Pb__Revision *before =
 		store_tx_get(r->tx, PB__KIND__KIND_REVISION, c->old->revision_id);
 	const Pb__Revision *after =
@@ -71,8 +71,12 @@ static char *advise_move(const struct data_review *r, const Pb__Service *s, cons
 		t->slot != 0 ? sw_asprintf("%s.%u", name, t->slot) : sw_strdup(name);
 	sw_autofree char *contents = sw_asprintf("%s/.", sw_streq(directory, "/") ? "" : directory);
 	sw_autofree char *quoted = quote_shell_word(contents);
-	sw_autofree char *save = sw_asprintf("\"swarmctl cp %s:%s - >saved.tar\"", task, quoted);
-	sw_autofree char *load = sw_asprintf("\"swarmctl cp -a - %s:FOLDER <saved.tar\"", task);
+	/* Each database needs an archive of its own. */
+	sw_autofree char *archive = r->report->n_risks == 0
+					    ? sw_strdup("saved.tar")
+					    : sw_asprintf("saved%zu.tar", r->report->n_risks + 1);
+	sw_autofree char *save = sw_asprintf("\"swarmctl cp %s:%s - >%s\"", task, quoted, archive);
+	sw_autofree char *load = sw_asprintf("\"swarmctl cp -a - %s:FOLDER <%s\"", task, archive);
 	const char *edit = "Mount a volume at a FOLDER that has no code, and have the program keep "
 			   "its database there";
 
@@ -123,14 +127,23 @@ static bool is_marked_disposable(const Pb__Service *s, const char *path)
 	return true;
 }
 
-/* A node that has restarted no longer says what it had seen in a stopped container. */
-static const char *find_database(struct data_review *r, const Pb__Task *t)
+static char **ask_for_database(struct data_review *r, const Pb__Task *t)
 {
+	const char *path = review_ask_loose_database(r, t);
+
+	return path != NULL ? sw_strv_add(NULL, path) : NULL;
+}
+
+/* A node that has restarted no longer says what it had seen in a stopped container. */
+static char **list_databases(struct data_review *r, const Pb__Task *t)
+{
+	char **paths = NULL;
+
 	for (size_t i = 0; i < t->n_diagnoses; i++)
 		if (sw_streq(t->diagnoses[i]->code, "database-in-container") &&
 		    t->diagnoses[i]->n_words > 0)
-			return t->diagnoses[i]->words[0];
-	return task_is_stopped(t) ? review_ask_loose_database(r, t) : NULL;
+			paths = sw_strv_add(paths, t->diagnoses[i]->words[0]);
+	return paths == NULL && task_is_stopped(t) ? ask_for_database(r, t) : paths;
 }
 
 /* Replicas each have files of their own, and Redis saves its dump unasked. */
@@ -149,27 +162,44 @@ static void judge_change(struct data_review *r, const struct service_change *c)
 		return;
 	const struct places *places = review_places_before(r, c->old, t->slot ?: 1);
 	const struct place *idle = NULL;
-	const char *path = find_database(r, t);
+	sw_autostrv char **paths = list_databases(r, t);
 
 	for (size_t i = 0; idle == NULL && i < places_count(places); i++) {
 		const struct place *p = places_nth(places, i);
 
 		if (!may_be_idle(p, c->new, store_node(store, t->node_id)))
 			continue;
-		path = path ?: review_ask_loose_database(r, t);
-		if (path == NULL)
+		paths = paths ?: ask_for_database(r, t);
+		if (paths == NULL)
 			return;
 		if (!review_ask_if_written(r, p->name, t->node_id))
 			idle = p;
 	}
-	if (path != NULL && !is_marked_disposable(c->new, path) &&
-	    (idle != NULL || !looks_like_cache(c->old, path)))
-		add_risk(r, c, t, idle, path);
+	for (size_t i = 0; i < sw_strv_len(paths); i++)
+		if (!is_marked_disposable(c->new, paths[i]) &&
+		    (idle != NULL || !looks_like_cache(c->old, paths[i])))
+			add_risk(r, c, t, idle, paths[i]);
+}
+
+/* Whether one of the new services may be a removed one under another name. */
+static bool creates_service(const struct data_review *r)
+{
+	for (size_t i = 0; i < r->n_changes; i++)
+		if (r->changes[i].old == NULL)
+			return true;
+	return false;
 }
 
 void loose_data_find(struct data_review *r)
 {
-	for (size_t i = 0; i < r->n_changes; i++)
-		if (discards_containers(r, &r->changes[i]))
-			judge_change(r, &r->changes[i]);
+	bool may_rename = creates_service(r);
+
+	for (size_t i = 0; i < r->n_changes; i++) {
+		const struct service_change *c = &r->changes[i];
+
+		if (c->old == NULL || service_is_job(c->old))
+			continue;
+		if (c->new != NULL ? discards_containers(r, c) : may_rename)
+			judge_change(r, &(struct service_change){c->old, c->new ?: c->old});
+	}
 }

@@ -253,6 +253,7 @@ void review_compare(struct data_review *r)
 	list_changes(r);
 	if (r->n_changes == 0)
 		return;
+	moved_data_find(r);
 	losses_find(r);
 	global_losses_find(r);
 	former_stacks_find(r);
@@ -336,6 +337,22 @@ int review_change(struct store_tx *tx, struct change_terms change, Pb__IdReply *
 	r.report->is_held = review_holds(&r);
 	reply->risk_report = review_finish(&r);
 	return 0;
+}
+
+int review_file_update(struct store_tx *tx, struct sw_error *err)
+{
+	sw_auto(data_review) struct data_review r = make_plain_review(tx, 0);
+
+	r.report = msg_new(&pb__risk_report__descriptor);
+	review_compare_containers(&r);
+	if (r.report->n_risks == 0)
+		return 0;
+	const Pb__Risk *risk = r.report->risks[0];
+
+	return sw_fail(err, SW_EPRECOND,
+		       "nothing was changed: %.220s. To see how to keep it, or how to mark it as "
+		       "disposable, run: swarmctl service update --force %s",
+		       risk->text, risk->service);
 }
 
 void review_quietly(struct store_tx *tx, uint64_t stack_id)

@@ -123,5 +123,7 @@ struct change_terms {
  */
 int review_change(struct store_tx *tx, struct change_terms change, Pb__IdReply *reply,
 		  struct sw_error *err) SW_MUST_CHECK;
+/** Fails if the new content of a secret or config would discard a database with its container. */
+int review_file_update(struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /** Only keeps the records up to date, for a removal or an automatic rollback. `stack_id` may be 0. */
 void review_quietly(struct store_tx *tx, uint64_t stack_id);

@@ -70,3 +70,19 @@ bool known_server_is_official(const Pb__ContainerSpec *c)
 	/* An image that a project builds is named PROJECT-SERVICE. */
 	return name != NULL && name[strcspn(name, "-_:")] == ':';
 }
+
+const char *known_server_find_usual_data(const Pb__ContainerSpec *c)
+{
+	const struct known_server *server = known_server_find(c);
+	sw_autofree char *moved = known_server_find_moved_data(c);
+
+	if (server == NULL || !known_server_is_official(c) || moved != NULL)
+		return NULL;
+	if (!image_has_word(c->image, "postgres"))
+		return server->data_dir;
+	/* Version 18 has moved it, and refuses to start with a volume at the former place. */
+	sw_autofree char *full = image_full_name(c->image);
+	const long major = strtol(strrchr(full, ':') + 1, NULL, 10);
+
+	return major > 0 && major < 18 ? server->data_dir : NULL;
+}

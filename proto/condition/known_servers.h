@@ -19,5 +19,7 @@ struct known_server {
 const struct known_server *known_server_find(const Pb__ContainerSpec *c);
 /** Returns the folder that PGDATA, --datadir or --dbpath gives a database, or NULL. The caller frees it. */
 char *known_server_find_moved_data(const Pb__ContainerSpec *c);
+/** Returns where the image's server keeps its files, unless they are moved or that is not known. */
+const char *known_server_find_usual_data(const Pb__ContainerSpec *c);
 /** Whether the image is one of Docker Hub's library, whose paths and settings are known. */
 bool known_server_is_official(const Pb__ContainerSpec *c);

@@ -180,26 +180,9 @@ static const char *find_writable_mount(const Pb__ContainerSpec *c, const char *w
 	return NULL;
 }
 
-/* Returns where a database's volume must be, or NULL if that is not known. */
-static const char *find_data_dir(const Pb__ContainerSpec *c)
-{
-	const struct known_server *server = known_server_find(c);
-	sw_autofree char *moved = known_server_find_moved_data(c);
-
-	if (server == NULL || !known_server_is_official(c) || moved != NULL)
-		return NULL;
-	if (!image_has_word(c->image, "postgres"))
-		return server->data_dir;
-	/* Version 18 has moved it, and refuses to start with a volume at the former place. */
-	sw_autofree char *full = image_full_name(c->image);
-	const long major = strtol(strrchr(full, ':') + 1, NULL, 10);
-
-	return major > 0 && major < 18 ? server->data_dir : NULL;
-}
-
 static void diagnose_data_dir(const Pb__ContainerSpec *c, struct diagnosis_list *list)
 {
-	const char *dir = find_data_dir(c), *meant = NULL;
+	const char *dir = known_server_find_usual_data(c), *meant = NULL;
 
 	for (size_t i = 0; dir != NULL && i < c->n_mounts; i++) {
 		const Pb__Mount *m = c->mounts[i];

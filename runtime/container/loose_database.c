@@ -39,40 +39,64 @@ static bool has_name_of_database(const char *name)
 	return sw_strv_has(names, name);
 }
 
-static char *search(int dir_fd, const char *path, unsigned depth, uint64_t deadline_ms)
+struct search {
+	uint64_t deadline_ms;
+	size_t n_max;
+	char **found;
+};
+
+static bool goes_on(const struct search *s)
+{
+	return sw_strv_len(s->found) < s->n_max && sw_mono_ms() < s->deadline_ms;
+}
+
+static bool is_database(int dir_fd, const char *name)
+{
+	struct stat st;
+
+	return has_name_of_database(name) && fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+	       S_ISREG(st.st_mode) && st.st_size > 0;
+}
+
+static void search_folder(struct search *s, int dir_fd, const char *path, unsigned depth)
 {
 	sw_autostrv char **names = NULL;
-	char *found = NULL;
+	bool has_database = false;
 
 	if (depth > DEPTH_MAX || sw_list_dir(dir_fd, ".", NAMES_MAX, &names) != 0)
-		return NULL;
-	for (char **name = names; found == NULL && *name != NULL && sw_mono_ms() < deadline_ms;
-	     name++) {
+		return;
+	for (char **name = names; !has_database && *name != NULL && goes_on(s); name++) {
 		sw_autofree char *child = sw_asprintf("%s/%s", path, *name);
-		struct stat st;
 
-		if (is_scratch(child, *name) ||
-		    fstatat(dir_fd, *name, &st, AT_SYMLINK_NOFOLLOW) != 0)
-			continue;
-		if (S_ISREG(st.st_mode) && st.st_size > 0 && has_name_of_database(*name))
-			return take_ptr(&child);
-		if (!S_ISDIR(st.st_mode))
+		has_database = !is_scratch(child, *name) && is_database(dir_fd, *name);
+		if (has_database)
+			s->found = sw_strv_add(s->found, child);
+	}
+	/* What lies below a database is rescued with its folder, unless that is the root. */
+	if (has_database && depth > 0)
+		return;
+	for (char **name = names; *name != NULL && goes_on(s); name++) {
+		sw_autofree char *child = sw_asprintf("%s/%s", path, *name);
+
+		if (is_scratch(child, *name))
 			continue;
 		sw_autoclose int fd =
 			openat(dir_fd, *name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
 		if (fd >= 0)
-			found = search(fd, child, depth + 1, deadline_ms);
+			search_folder(s, fd, child, depth + 1);
 	}
-	return found;
 }
 
-char *rt_files_find_database(const struct rt_files *f, uint64_t deadline_ms)
+char **rt_files_find_databases(const struct rt_files *f, size_t n_max, uint64_t deadline_ms)
 {
 	sw_autofree char *upper = sw_asprintf("%s/upper", f->dir);
+	struct search s = {deadline_ms, n_max};
 
 	SW_WARN_IF_ON_LOOP_THREAD();
 	sw_autoclose int fd = open(upper, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-	return fd >= 0 ? search(fd, "", 0, deadline_ms) : NULL;
+	if (fd >= 0)
+		search_folder(&s, fd, "", 0);
+	return s.found;
 }

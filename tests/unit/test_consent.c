@@ -282,6 +282,52 @@ static void a_written_mount_elsewhere_does_not_excuse_it(void **state)
 	assert_has(plan(ASKS WRITTEN("va"), EDITED), "loses its database /app/db.sqlite3");
 }
 
+static void each_database_counts(void **state)
+{
+	(void)state;
+	up(APP("app:1", ""));
+	see_database("/app/notes.db");
+	see_database("/srv/users.db");
+	assert_has(plan(ASKS, APP("app:2", "")), "/app/. - >saved.tar");
+	assert_has(sw_buf_str(&said), "/srv/. - >saved2.tar");
+	assert_has(plan(ASKS, APP("app:2", DISPOSABLE("/app"))), "its database /srv/users.db");
+}
+
+static void so_do_no_replicas_and_another_name(void **state)
+{
+	(void)state;
+	up(APP("app:1", ""));
+	see_database("/app/notes.db");
+	assert_has(plan(ASKS, WITH_IMAGE("shop_app", "replicas: 0", "app:1", "")),
+		   "loses its database");
+	assert_has(plan(ASKS, WITH_IMAGE("shop_notes", COMPOSE, "app:1", "")),
+		   "service shop_app loses its database");
+}
+
+#define WITH_KEY(settings)                                  \
+	"secrets { name: shop_key data: old } " WITH_IMAGE( \
+		"shop_app", COMPOSE " " settings, "app:1",  \
+		"secrets { name: shop_key target: key } ")
+
+static int update_key(void)
+{
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+
+	return request(ctl_tx_for_secret_update, &pb__secret_update_request__descriptor,
+		       "ref: shop_key spec { data: new }", reply);
+}
+
+static void a_new_secret_discards_no_database(void **state)
+{
+	(void)state;
+	up(WITH_KEY(""));
+	see_database("/app/notes.db");
+	assert_int_equal(update_key(), SW_EPRECOND);
+	assert_has(w->err.msg, "service shop_app loses its database /app/notes.db");
+	up(WITH_KEY(DISPOSABLE("/app")));
+	assert_int_equal(update_key(), 0);
+}
+
 static void a_routine_update_takes_one_call(void **state)
 {
 	(void)state;
@@ -327,6 +373,9 @@ int main(void)
 		CASE(no_node_is_asked_about_a_container_that_stays),
 		CASE(a_database_without_any_mount_needs_a_yes),
 		CASE(a_written_mount_elsewhere_does_not_excuse_it),
+		CASE(each_database_counts),
+		CASE(so_do_no_replicas_and_another_name),
+		CASE(a_new_secret_discards_no_database),
 		CASE(a_routine_update_takes_one_call),
 		CASE(the_dump_of_redis_is_a_cache),
 		CASE(the_databases_of_replicas_are_caches),

@@ -33,12 +33,12 @@ static bool is_found(const char *path, const char *text)
 		assert_int_equal(sw_write_file_nosync(file, text, strlen(text), 0600, &err), 0);
 	else
 		assert_int_equal(symlink(dir, file), 0);
-	sw_autofree char *found =
-		rt_files_find_database(&(struct rt_files){.dir = dir}, sw_mono_ms() + 60000);
+	sw_autostrv char **found =
+		rt_files_find_databases(&(struct rt_files){.dir = dir}, 4, sw_mono_ms() + 60000);
 
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 	if (found != NULL)
-		assert_string_equal(found, path);
+		assert_string_equal(found[0], path);
 	return found != NULL;
 }
 
@@ -63,11 +63,38 @@ static void scratch_and_links_are_not(void **state)
 	assert_false(is_found("/app/link.db", NULL));
 }
 
+static void each_folder_counts_once(void **state)
+{
+	static const char *const paths[] = {"/dump.rdb", "/app/a.db", "/app/b.db", "/pg/PG_VERSION",
+					    "/pg/base/1/PG_VERSION"};
+	char dir[] = "/tmp/test_loose_database.XXXXXX";
+	const struct rt_files files = {.dir = dir};
+	struct sw_error err;
+
+	(void)state;
+	assert_non_null(mkdtemp(dir));
+	for (size_t i = 0; i < SW_COUNT(paths); i++) {
+		sw_autofree char *file = sw_asprintf("%s/upper%s", dir, paths[i]),
+				 *parent = sw_path_resolve(file, "..");
+
+		assert_int_equal(sw_mkdir_p(parent, 0700, &err), 0);
+		assert_int_equal(sw_write_file_nosync(file, "x", 1, 0600, &err), 0);
+	}
+	sw_autostrv char **all = rt_files_find_databases(&files, 9, sw_mono_ms() + 60000);
+	sw_autostrv char **two = rt_files_find_databases(&files, 2, sw_mono_ms() + 60000);
+
+	assert_int_equal(sw_remove_tree(dir, &err), 0);
+	assert_int_equal(sw_strv_len(all), 3);
+	assert_true(sw_strv_has(all, "/dump.rdb") && sw_strv_has(all, "/pg/PG_VERSION"));
+	assert_int_equal(sw_strv_len(two), 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(databases_are_found),
 		cmocka_unit_test(scratch_and_links_are_not),
+		cmocka_unit_test(each_folder_counts_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
