@@ -63,40 +63,49 @@ static bool has_own_file(const char *dir, const char *other_dir, const char *con
 	return own != NULL && !sw_streq(own, other ?: "");
 }
 
+static bool still_has_project(const char *dir)
+{
+	sw_autofree char *file = read_first(dir, compose_default_names);
+	sw_autofree char *env_path = sw_path_resolve(dir, ".env");
+
+	return file != NULL || sw_path_exists(env_path);
+}
+
+/* Two checkouts of one repository may be at different commits, so their Compose files say nothing. */
+static bool has_own_settings(const char *dir, const char *other_dir, bool is_same_repository)
+{
+	static const char *const env_names[] = {".env", NULL};
+
+	return has_own_file(dir, other_dir, env_names) ||
+	       has_own_file(dir, other_dir, compose_override_names) ||
+	       (!is_same_repository && has_own_file(dir, other_dir, compose_default_names));
+}
+
 /*
  * Two sites that were made from one template have the same services, and perhaps the same origin. What
- * tells them apart is that their directories exist side by side, with different settings. Two checkouts
- * of one repository may be at different commits, so only the files that git seldom has count for them.
+ * tells them apart is that their directories exist side by side, with different settings.
  */
 static enum identity_verdict compare_with_neighbors(const struct compose_result *stack,
 						    const Pb__ProjectIdentity *known,
 						    const Pb__ProjectIdentity *here)
 {
-	static const char *const env_names[] = {".env", NULL};
 	enum identity_verdict verdict = identity_compare(known, here);
 	const Pb__ProjectCheckout *own = here->checkouts[0];
+	bool has_neighbor = false;
 
 	/* A preview is meant to have other files, and changes nothing of the project itself. */
 	if (stack->is_preview || identity_has_directory_of(known, here))
 		return verdict;
 	for (size_t i = 0; i < known->n_checkouts; i++) {
-		const char *theirs = known->checkouts[i]->directory;
-		sw_autofree char *their_env = sw_path_resolve(theirs, ".env");
+		const Pb__ProjectCheckout *c = known->checkouts[i];
 
-		if (!sw_streq(known->checkouts[i]->host, own->host))
+		if (!sw_streq(c->host, own->host) || !still_has_project(c->directory))
 			continue;
-		sw_autofree char *their_file = read_first(theirs, compose_default_names);
-
-		/* The project has moved from there. */
-		if (their_file == NULL && !sw_path_exists(their_env))
-			continue;
-		if (has_own_file(own->directory, theirs, env_names) ||
-		    has_own_file(own->directory, theirs, compose_override_names) ||
-		    (verdict == IDENTITY_SIMILAR && their_file != NULL &&
-		     has_own_file(own->directory, theirs, compose_default_names)))
-			return IDENTITY_OTHER;
+		if (!has_own_settings(own->directory, c->directory, verdict == IDENTITY_SAME))
+			return verdict;
+		has_neighbor = true;
 	}
-	return verdict;
+	return has_neighbor ? IDENTITY_OTHER : verdict;
 }
 
 /*

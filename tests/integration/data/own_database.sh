@@ -41,6 +41,32 @@ check "it gets the files" load
 check "it starts" laptop up -d
 check "it has the old row, and can add another" output_matches '^2 ' laptop exec shop_app wc -l /rows/db.sqlite3
 
+echo "== two databases, and other commands that replace their container"
+mkdir ../notes && cd ../notes || exit
+echo K=1 >key
+cat >compose.yaml <<'YML'
+services:
+  app:
+    image: busybox
+    stop_signal: KILL
+    command: [sh, -c, 'mkdir -p /a /b && echo row | tee /a/notes.db /b/users.db && sleep 999']
+    secrets: [key]
+secrets: {key: {file: key}}
+YML
+set_key() { echo 2 | laptop secret set notes_key K; }
+check "the project is deployed" laptop up -d
+check "the node sees both" within 20 output_matches "/a/notes.db.*/b/users.db|/b/users.db.*/a/notes.db" eval 'laptop explain notes_app | tr -d "\n"'
+task=$(laptop service ps -q notes_app)
+check "scaling to 0 stops" exits_with 7 laptop service scale notes_app=0
+check "a new secret is refused" output_matches "loses its database.*service update --force notes_app" not set_key
+check "that command stops" exits_with 7 keep laptop service update --force notes_app
+check "and says how to keep the second database too" said "saved2.tar"
+check "one is disposable" laptop service update --label-add swarm.data:/a=disposable notes_app
+check "the other still counts" output_matches "loses its database /b/users.db" not set_key
+check "the container has stayed" output_is "$task" laptop service ps -q notes_app
+check "both are disposable" laptop service update --label-add swarm.data:/b=disposable notes_app
+check "the secret changes" set_key
+
 echo "== an init script that fails"
 cd ../bank || exit
 echo 'echo no such table; exit 3' >init/a.sh
