@@ -229,29 +229,28 @@ static void a_rollback_to_deleted_data_says_that_it_starts_empty(void **state)
 
 /* ---- images ---- */
 
-#define POSTGRES(target, env) PG("postgres:17", VOLUME_AT("rows", target) env)
-#define PGDATA(path)          "env: \"PGDATA=" path "\" "
+#define POSTGRES(target, dir) PG("postgres:17", VOLUME_AT("rows", target) "env: \"PGDATA=" dir "\"")
 #define USUAL                 "/var/lib/postgresql/data"
 #define OFFICIAL              IMAGE("postgres:17", "volumes: \"" USUAL "\"")
 
 static void pgdata_and_its_mount_move_together(void **state)
 {
 	(void)state;
-	up(POSTGRES("/db", PGDATA("/db/pg")));
-	assert_has(plan(OFFICIAL, POSTGRES(USUAL, PGDATA("/db/pg"))),
+	up(POSTGRES("/db", "/db/pg"));
+	assert_has(plan(OFFICIAL, POSTGRES(USUAL, "/db/pg")),
 		   "starts empty at /db/pg: its files in \"rows\" would be at " USUAL "/pg;");
-	assert_has(plan(OFFICIAL, POSTGRES("/db", PGDATA("/db"))), "would be at /db/pg;");
-	assert_no_risk(plan(OFFICIAL UNWRITTEN("rows"), POSTGRES("/db", PGDATA("/db"))));
-	assert_lacks(plan(OFFICIAL, POSTGRES("/srv", PGDATA("/srv/pg/"))), "hidden-data");
+	assert_has(plan(OFFICIAL, POSTGRES("/db", "/db")), "would be at /db/pg;");
+	assert_no_risk(plan(OFFICIAL UNWRITTEN("rows"), POSTGRES("/db", "/db")));
+	assert_lacks(plan(OFFICIAL, POSTGRES("/srv", "/srv/pg/")), "hidden-data");
 }
 
 static void a_new_pgdata_must_name_the_files(void **state)
 {
 	(void)state;
-	up(POSTGRES(USUAL, ""));
-	assert_has(plan(OFFICIAL, POSTGRES(USUAL, PGDATA(USUAL "/pgdata"))), "hidden-data");
-	assert_lacks(plan(OFFICIAL, POSTGRES(USUAL, PGDATA(USUAL))), "hidden-data");
-	assert_lacks(plan(OFFICIAL, POSTGRES("/db", PGDATA("/db"))), "hidden-data");
+	up(PG("postgres:17", VOLUME_AT("rows", USUAL)));
+	assert_has(plan(OFFICIAL, POSTGRES(USUAL, USUAL "/pgdata")), "hidden-data");
+	assert_lacks(plan(OFFICIAL, POSTGRES(USUAL, USUAL)), "hidden-data");
+	assert_lacks(plan(OFFICIAL, POSTGRES("/db", "/db")), "hidden-data");
 }
 
 static void a_moved_tag_with_another_major_version_is_a_risk(void **state)
