@@ -378,6 +378,42 @@ static int final_exit_code(const struct up_follower *f)
 	return f->exit_code ?: EXIT_FAILED;
 }
 
+static void follower_on_signal(uv_signal_t *handle, int signum)
+{
+	struct up_follower *f = handle->data;
+
+	(void)signum;
+	f->watch.watch.was_interrupted = true;
+	f->cli->exit_status = EXIT_INTERRUPTED;
+}
+
+/*
+ * A watch handles signals only while it runs. One that came between two of them would end the program, and
+ * leave the containers running. A second signal still does that.
+ */
+static int follow_to_end(struct up_follower *f, struct sw_error *err)
+{
+	static const int signals[] = {SIGINT, SIGTERM};
+	uv_signal_t handles[SW_COUNT(signals)];
+	struct rpc_channel *channel;
+	uv_loop_t *loop;
+	int rc = client_connect_manager(f->cli->client, &channel, &loop, err);
+
+	if (rc != 0)
+		return rc;
+	for (size_t i = 0; i < SW_COUNT(signals); i++) {
+		uv_signal_init(loop, &handles[i]);
+		handles[i].data = f;
+		uv_signal_start_oneshot(&handles[i], follower_on_signal, signals[i]);
+		uv_unref((uv_handle_t *)&handles[i]);
+	}
+	rc = await_starts(f, err) ?: follow_until(f, &f->all_have_exited, err);
+	for (size_t i = 0; i < SW_COUNT(signals); i++)
+		uv_close((uv_handle_t *)&handles[i], NULL);
+	uv_run(loop, UV_RUN_NOWAIT);
+	return rc;
+}
+
 int up_follower_run(struct up_follower *f, struct sw_error *err)
 {
 	struct cli *cli = f->cli;
@@ -387,7 +423,7 @@ int up_follower_run(struct up_follower *f, struct sw_error *err)
 		return await_starts(f, err);
 	if (dialect()->has_compose_streams)
 		announce_attachment(f, &f->view->files);
-	rc = await_starts(f, err) ?: follow_until(f, &f->all_have_exited, err);
+	rc = follow_to_end(f, err);
 	if (rc == 0 && f->aborting_key != NULL)
 		rc = stop_containers(f, "Aborting on container exit...", err);
 	else if (rc == 0 && cli->exit_status == EXIT_INTERRUPTED && dialect()->attaches)
