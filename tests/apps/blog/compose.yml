@@ -12,7 +12,8 @@ services:
     build: web
     environment: {DB_HOST: db, DB_USER: blog, DB_NAME: blog}
     secrets: [db_password]
-    volumes: ["uploads:/srv/blog/files"]
+    volumes:
+      - {type: volume, source: uploads, target: /srv/blog/files, x-swarm-data: many-writers}
     depends_on:
       db: {condition: service_healthy}
     healthcheck:
