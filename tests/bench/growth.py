@@ -72,7 +72,7 @@ class Ports(Kind):
     size, listing = 200, ("service", "ls")
 
     def stack(self, numbers):
-        return {"services": {f"a{i}": service(ports=[f"{10000 + k}:{1000 + 2 * k}" for k in numbers[i:i + 20]])
+        return {"services": {f"a{i}": service(ports=[f"{10000 + k}:{20000 + 2 * k}" for k in numbers[i:i + 20]])
                              for i in range(0, len(numbers), 20)}}
 
 

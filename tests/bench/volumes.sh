@@ -30,9 +30,10 @@ rsync_to_n3() { # VOLUME VOLUME
 	on_node n2 rsync -aHAXS --numeric-ids --delete --fsync "$(data_of n2 "$1")/" "192.168.77.3:$(data_of n3 "$2")/" \
 		-e "ssh -F none -i $work_dir/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR"
 }
+# The service returns on another volume, which Swarm would take for a mistake without --yes.
 create_database() { # VOLUME [OPTION...]
-	ctl n1 service create -q --name db --network net --secret db_password --mount "src=$1,dst=/var/lib/postgresql/data" \
-		--health-cmd pg_isready --health-start-period 60s --health-start-interval 50ms "${@:2}" postgres:bench >/dev/null
+	ctl n1 service create -q --yes --name db --network net --secret db_password --mount "src=$1,dst=/var/lib/postgresql/data" \
+		--health-cmd pg_isready --health-start-period 60s --health-start-interval 50ms "${@:2}" postgres:bench >/dev/null || exit
 }
 start_load() {
 	ctl n1 service create -q --name load --network net --constraint node.hostname==n1 -e PGPASSWORD=secret -e PGCONNECT_TIMEOUT=2 \
