@@ -18,12 +18,12 @@ add_target() { ctl n1 backup-target create offsite "$work_dir/repository" --pass
 
 start_lab 2 1
 echo sesame >"$work_dir/password"
-mkdir -p "$work_dir"/{ann/shop/work,bob,blog/shop} && cd "$work_dir/ann/shop" || exit 1
-echo 1 | tee work/{install,page,photo} >work/settings
+mkdir -p "$work_dir"/{ann/shop/theme,bob,blog/shop} && cd "$work_dir/ann/shop" || exit 1
+echo 1 | tee theme/{install,page,photo} >theme/settings
 chown -R 1000:1000 .
 cat >compose.yaml <<'YAML'
 services:
-  app: {image: busybox, user: "1000", command: sleep 1000, stop_signal: KILL, volumes: ["./work:/site", "./data:/data"]}
+  app: {image: busybox, user: "1000", command: sleep 1000, stop_signal: KILL, volumes: ["./theme:/site", "./data:/data"]}
 YAML
 echo 'services: {app: {image: ghost, volumes: ["./data:/data"]}}' >"$work_dir/blog/shop/compose.yaml"
 
@@ -36,7 +36,7 @@ check "the empty directory follows it" output_is "1000:472 750" in_app 'stat -c 
 in_app 'echo row >/data/rows; cd /site; rm install; echo mine >settings'
 
 echo "== a colleague's checkout"
-cp -a . ../../bob/shop && rm -r ../../bob/shop/{data,work/photo} && chown -R 501:20 ../../bob/shop
+cp -a . ../../bob/shop && rm -r ../../bob/shop/{data,theme/photo} && chown -R 501:20 ../../bob/shop
 stays="keeps 1 file \(photo\) that the project no longer has"
 check "the plan names what stays" output_matches "$stays" from bob/shop up --dry-run
 check "so does the deploy" output_matches "$stays" from bob/shop up
@@ -44,9 +44,9 @@ check "it stays" work_has "page photo settings"
 check "the owner is not the colleague" output_is 1000 in_app 'stat -c %u /site'
 check "the first checkout deploys again" up
 check "a rollback names it too" output_matches "$stays" laptop stack rollback shop
-check "an option removes it" output_matches "Removing 1 file \(photo\) from ./work" from bob/shop up --prune-files
+check "an option removes it" output_matches "Removing 1 file \(photo\) from ./theme" from bob/shop up --prune-files
 check "it is gone" work_has "page settings"
-rm work/photo
+rm theme/photo
 
 echo "== another project with the same name"
 refusal='belongs to another project, deployed from .*ann/shop. Give this one its own name, with "name:"'
@@ -68,23 +68,23 @@ rm .env
 
 echo "== moves and restores"
 home=$(nodes_of_service shop_app)
-check "the data moves" ctl n1 volume move shop:./work "n$((3 - ${home#n}))"
+check "the data moves" ctl n1 volume move shop:./theme "n$((3 - ${home#n}))"
 check "a deleted file stays deleted" within 30 work_has "page settings"
 check "there is a target" add_target
-check "the data is backed up" ctl n1 volume backup shop:./work --to offsite
-echo 2 >work/page
+check "the data is backed up" ctl n1 volume backup shop:./theme --to offsite
+echo 2 >theme/page
 check "an edit deploys" up
 check "it shows beside the container's" output_is "2 mine" in_app 'cat /site/* | xargs'
 
 echo "== a reset"
-echo 3 >work/settings
-check "a conflict names the way out" output_matches 'have changed ./work/settings.*"--reset ./work"' exits_with 1 up
+echo 3 >theme/settings
+check "a conflict names the way out" output_matches 'have changed ./theme/settings.*"--reset ./theme"' exits_with 1 up
 check "only a writable source can be reset" output_matches "expected a relative path" not up --reset ./other
-check "a source in a group is reset" output_matches "is kept as shop:./work.kept-2[0-9]{7}-[0-9]{6}" up --reset ./work
+check "a source in a group is reset" output_matches "is kept as shop:./theme.kept-2[0-9]{7}-[0-9]{6}" up --reset ./theme
 check "it is the project's again" output_is "1 2 3" in_app 'cat /site/* | xargs'
-check "what it held is kept" output_is mine cat "$state"/n?/projects/shop/files/work.kept-*-*/settings
+check "what it held is kept" output_is mine cat "$state"/n?/projects/shop/files/theme.kept-*-*/settings
 check "the next deploy changes nothing" output_matches "No changes" up
-check "the group still moves" ctl n1 volume move shop:./work "$home"
+check "the group still moves" ctl n1 volume move shop:./theme "$home"
 check "with the new content, and the other source's" within 30 output_is "1 2 3 row" in_app 'cat /site/* /data/* | xargs'
 
 echo "== a folder that is renamed while its stack runs"
@@ -110,8 +110,8 @@ done
 # shellcheck disable=SC2086
 check "it is created" within 30 ctl n1 init $SWARM_INIT_OPTIONS --advertise-addr 192.168.77.1
 check "it has the target" within 30 add_target
-for name in shop:./work shop:./data; do check "$name is restored" ctl n1 volume restore $name; done
-echo 1 >work/settings && echo local >data/seed
+for name in shop:./theme shop:./data; do check "$name is restored" ctl n1 volume restore $name; done
+echo 1 >theme/settings && echo local >data/seed
 on_node n1 cp -a "$PWD" /srv/shop
 check "the project deploys on the node" ctl n1 up -d -f /srv/shop/compose.yaml
 check "it has the restored data, and the edit since" output_is "2 mine row" in_app 'cat /site/* /data/* | xargs'
