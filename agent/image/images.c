@@ -71,11 +71,19 @@ static uv_loop_t *loop_of(const struct images_env *env)
 	return env->loop;
 }
 
+static bool omits_last_copies(const ProtobufCMessage *request)
+{
+	return ((const Pb__ImageListRequest *)request)->omits_last_copies;
+}
+
 static void list_images(struct answer_job *job)
 {
+	sw_autostrv char **omitted = NULL;
 	struct img_image **images = NULL;
 	size_t n_images = 0;
 
+	if (omits_last_copies(job->request) && env_of(job)->role != NULL)
+		omitted = removal_find_last_copies(env_of(job)->store, env_of(job)->peers);
 	if (img_store_list(env_of(job)->store, &images, &n_images, &job->err) != 0)
 		return;
 	Pb__ImageListReply *r = sw_new(Pb__ImageListReply);
@@ -83,7 +91,8 @@ static void list_images(struct answer_job *job)
 	pb__image_list_reply__init(r);
 	r->layer_bytes = img_store_layer_bytes(env_of(job)->store);
 	for (size_t i = 0; i < n_images; i++) {
-		msg_add(&r->images, &r->n_images, summary_of(images[i]));
+		if (!sw_strv_has(omitted, images[i]->id))
+			msg_add(&r->images, &r->n_images, summary_of(images[i]));
 		img_image_free(images[i]);
 	}
 	free(images);
@@ -92,7 +101,10 @@ static void list_images(struct answer_job *job)
 
 void images_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_thread_pool(loop_of(arg), arg, s, m, list_images);
+	if (omits_last_copies(m)) /* a wait for a manager must not hold a thread of the pool */
+		answer_removal_call_in_own_thread(loop_of(arg), arg, s, m, list_images);
+	else
+		answer_in_thread_pool(loop_of(arg), arg, s, m, list_images);
 }
 
 static const char *ref_of(const struct answer_job *job)
@@ -284,7 +296,9 @@ static int prune_store(const struct images_env *env, const Pb__ImagePruneRequest
 	int rc = 0;
 
 	if (!request->keep_images && env->role != NULL)
-		pinned = removal_pin_last_copies(store, env->peers);
+		pinned = removal_find_last_copies(store, env->peers);
+	for (char **id = pinned; id != NULL && *id != NULL; id++)
+		img_store_pin(store, *id);
 	for (size_t i = 0; i < request->n_keep; i++) {
 		struct img_image *image = NULL;
 

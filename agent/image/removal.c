@@ -67,7 +67,7 @@ static bool is_deletable(const Pb__RequiredImagesReply *r, const char *id)
 	return false;
 }
 
-char **removal_pin_last_copies(struct img_store *store, struct peers *peers)
+char **removal_find_last_copies(struct img_store *store, struct peers *peers)
 {
 	sw_automsg Pb__RequiredImagesReply *r = NULL;
 	struct sw_error ignored;
@@ -80,10 +80,8 @@ char **removal_pin_last_copies(struct img_store *store, struct peers *peers)
 
 		if (image_is_pinned(r->images[i]) &&
 		    img_store_get_even_if_damaged(store, r->images[i], &image, &ignored) == 0 &&
-		    image->built_or_loaded && !is_deletable(r, image->id)) {
-			img_store_pin(store, image->id);
+		    image->built_or_loaded && !is_deletable(r, image->id))
 			ids = sw_strv_add(ids, image->id);
-		}
 		img_image_free(image);
 	}
 	return ids;

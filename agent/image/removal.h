@@ -10,7 +10,7 @@ int removal_run(struct img_store *store, const Pb__ImagePruneRequest *request,
 		char *const *kept_ids, Pb__ImagePruneReply *reply,
 		struct sw_error *err) SW_MUST_CHECK;
 /**
- * Pins the built images that a service or a rollback needs and no other node keeps, and returns their
- * IDs. It blocks. Without a manager it pins none, because a full disk must still be curable.
+ * Returns the IDs of the built images that a service or a rollback needs and no other node keeps. It
+ * blocks. Without a manager it finds none, because a full disk must still be curable.
  */
-char **removal_pin_last_copies(struct img_store *store, struct peers *peers);
+char **removal_find_last_copies(struct img_store *store, struct peers *peers);

@@ -245,11 +245,20 @@ static json_t *prune_image(struct request *r, const char *id, json_t *unused)
 	return report;
 }
 
+/* Scripts prune after each deploy, which must not take away the release that a rollback returns to. */
+static const Pb__ImageListReply *list_prunable_images(struct request *r)
+{
+	Pb__ImageListRequest req = PB__IMAGE_LIST_REQUEST__INIT;
+
+	req.omits_last_copies = true;
+	return await_rpc(r, METHOD_ImageList, &req);
+}
+
 void images_prune(struct request *r)
 {
 	bool include_tagged = !filters_match_bool(r->filters, "dangling", true);
 	int64_t cutoff_ms = prune_cutoff_ms(r);
-	const Pb__ImageListReply *listing = list_local_images(r);
+	const Pb__ImageListReply *listing = list_prunable_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
 	sw_autojson json_t *unused_ids = json_object();
 	json_t *report = json_array(), *outcomes, *outcome;

@@ -104,7 +104,10 @@ for n in {2..14}; do check "release $n is deployed" release "$n"; done
 check "an image that no generation needs goes" within 30 output_is "" holders app:2
 check "the user's tag stays" output_matches n2 holders mine
 check "so does an image that no deploy has used" output_is n2 holders probe:a
-for node in n1 n2 n3; do check "$node is pruned, on that host" ctl "$node" image prune --all; done
+for node in n1 n2 n3; do
+	check "$node is pruned, on that host" ctl "$node" image prune --all
+	check "and through Docker's socket" timeout 120 docker -H "unix://$run_dir/$node/run/docker.sock" image prune --all --force
+done
 check "the oldest generation comes back" laptop stack rollback shop 6
 check "with its image" runs shop_web 5
 check "history names only what was edited" output_lacks placement laptop stack history shop
