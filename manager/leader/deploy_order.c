@@ -84,19 +84,19 @@ void deploy_order_claim(struct deploy_order *o, struct deploy_subject subject,
 void deploy_order_claim_stack(struct deploy_order *o, const char *stack, char *const *spared,
 			      size_t n_spared, const struct deploy_claim *claim)
 {
+	static const Pb__Kind parts_of_service[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_IMAGE,
+						    PB__KIND__KIND_TASK};
 	const struct ordered_map_key rest = key_of_rest(stack);
 	sw_auto(ordered_map) struct ordered_map spared_keys = {0};
 
-	/* An entry of its own keeps an object out of the rest. A service's image goes with it. */
-	for (size_t i = 0; i < n_spared; i++) {
-		const struct ordered_map_key service =
-			key_of((struct deploy_subject){stack, PB__KIND__KIND_SERVICE, spared[i]});
-		const struct ordered_map_key image =
-			key_of((struct deploy_subject){stack, PB__KIND__KIND_IMAGE, spared[i]});
+	/* An entry of its own keeps an object out of the rest. */
+	for (size_t i = 0; i < n_spared; i++)
+		for (size_t k = 0; k < SW_COUNT(parts_of_service); k++) {
+			const struct ordered_map_key key = key_of(
+				(struct deploy_subject){stack, parts_of_service[k], spared[i]});
 
-		ordered_map_set(&spared_keys, service, edit_entry(o, service));
-		ordered_map_set(&spared_keys, image, edit_entry(o, image));
-	}
+			ordered_map_set(&spared_keys, key, edit_entry(o, key));
+		}
 	edit_entry(o, rest);
 	struct ordered_map_iter it = ordered_map_seek(&o->claims, rest);
 

@@ -11,10 +11,12 @@
 
 enum { DEPLOY_CLAIMS_MAX = 100000 }; /* about 12 MB */
 
+enum claim_cause { CLAIM_DEPLOY, CLAIM_REMOVAL, CLAIM_UPDATE, CLAIM_SCALE, CLAIM_STOP };
+
 struct deploy_claim {
 	uint64_t number; /* of the deploy; 0 = none */
-	bool is_removal; /* it was a removal, and no deploy */
-	char actor[71];  /* who made the call; may be empty */
+	enum claim_cause cause;
+	char actor[71]; /* who made the call; may be empty */
 };
 
 /** A zeroed struct is empty and usable. */
@@ -25,7 +27,10 @@ struct deploy_order {
 	struct ordered_map claims;
 };
 
-/** An object of a stack. Names are kept only as hashes. */
+/**
+ * An object of a stack. Names are kept only as hashes. With a service's name, KIND_IMAGE stands for its
+ * image, and KIND_TASK for how many of its tasks run.
+ */
 struct deploy_subject {
 	const char *stack;
 	Pb__Kind kind;

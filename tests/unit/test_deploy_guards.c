@@ -205,6 +205,68 @@ static void a_rollback_and_a_removal_overtake(void **state)
 	deploy(begin(), UP(""), WEB("v3"));
 }
 
+static void update_web(const char *image, int replicas)
+{
+	const Pb__Service *web = find_service(w, "shop_web");
+
+	MUST(w, FULL, "ServiceUpdate",
+	     "id: %s version: %llu spec { name: shop_web replicas: %d " LABEL_OF("shop")
+		     COMPOSE IN_CONTAINER("image: %s") "}",
+	     sw_id_format(web->id).text, (unsigned long long)web->version, replicas, image);
+}
+
+static void an_update_of_one_service_overtakes(void **state)
+{
+	(void)state;
+	deploy(no_turn, UP(""), WEB("v1") API("v1"));
+	struct turn slow = begin();
+
+	update_web("v1", 1); /* as a program that looks for newer images does every few minutes */
+	deploy(slow, UP(""), WEB("v2") API("v1"));
+	slow = begin();
+	update_web("hotfix", 1);
+	assert_refused(slow, UP(""), WEB("v3") API("v1"),
+		       OVERTAKEN("service update", "service shop_web"));
+	deploy(slow, UP("") "unselected: shop_web", API("v2"));
+	deploy(begin(), UP(""), WEB("v3") API("v2"));
+}
+
+static void scaling_overtakes_only_another_number_of_replicas(void **state)
+{
+	(void)state;
+	deploy(no_turn, UP(""), WEB("v1"));
+	struct turn slow = begin();
+
+	MUST(w, FULL, "ServiceScale", "ref: shop_web replicas: 0");
+	assert_refused(slow, UP(""), WEB("v2"), OVERTAKEN("scale command", "service shop_web"));
+	MUST(w, FULL, "ServiceScale", "ref: shop_web replicas: 1");
+	deploy(slow, UP(""), WEB("v2"));
+	slow = begin();
+	MUST(w, FULL, "ServiceScale", "ref: shop_web replicas: 5 dry_run: true");
+	update_web("v2", 3); /* that is how Docker's CLI scales */
+	assert_refused(slow, UP(""), WEB("v2"), OVERTAKEN("scale command", "service shop_web"));
+	deploy(begin(), UP(""), WEB("v2"));
+}
+
+static void a_stop_overtakes_until_the_service_runs_again(void **state)
+{
+	(void)state;
+	deploy(no_turn, UP(""), WEB("v1") API("v1"));
+	run_until_idle(w);
+	const struct turn slow = begin();
+
+	MUST(w, FULL, "ServiceAction", "ref: shop_web action: TASK_ACTION_STOP");
+	deploy(begin(), UP("") "unselected: shop_web prune: true", API("v1"));
+	assert_refused(slow, UP(""), WEB("v1") API("v1"), OVERTAKEN("stop", "service shop_web"));
+	assert_refused(slow, UP(""), WEB("v2") API("v1"), OVERTAKEN("stop", "service shop_web"));
+	MUST(w, FULL, "ServiceAction", "ref: shop_web action: TASK_ACTION_START");
+	run_until_idle(w);
+	deploy(slow, UP(""), WEB("v2") API("v1"));
+	MUST(w, FULL, "ServiceAction", "ref: shop_web action: TASK_ACTION_STOP");
+	deploy(begin(), UP(""), WEB("v2") API("v1"));
+	assert_false(find_service(w, "shop_web")->stopped);
+}
+
 static void a_new_leader_goes_by_what_has_changed(void **state)
 {
 	(void)state;
@@ -585,6 +647,9 @@ int main(void)
 		TEST(a_restart_for_a_dependency_overrides_nothing),
 		TEST(pruning_claims_what_the_stack_lacks),
 		TEST(a_rollback_and_a_removal_overtake),
+		TEST(an_update_of_one_service_overtakes),
+		TEST(scaling_overtakes_only_another_number_of_replicas),
+		TEST(a_stop_overtakes_until_the_service_runs_again),
 		TEST(a_new_leader_goes_by_what_has_changed),
 		TEST(a_turn_that_was_never_given_blocks_nobody),
 		TEST(too_many_claims_begin_a_new_epoch),

@@ -99,6 +99,11 @@ static bool has_changed_since(const struct store *store, Pb__Kind kind, const ch
 static int refuse(struct deploy_subject subject, const struct deploy_claim *claim,
 		  struct sw_error *err)
 {
+	static const char *const causes[] = {[CLAIM_DEPLOY] = "deploy",
+					     [CLAIM_REMOVAL] = "removal",
+					     [CLAIM_UPDATE] = "service update",
+					     [CLAIM_SCALE] = "scale command",
+					     [CLAIM_STOP] = "stop"};
 	const char *kind = subject.kind == PB__KIND__KIND_IMAGE ? "the image of service"
 								: store_kinds[subject.kind].name;
 
@@ -108,8 +113,8 @@ static int refuse(struct deploy_subject subject, const struct deploy_claim *clai
 		"%.100s, "
 		"so nothing was changed. If these files should replace that, run the command "
 		"again",
-		claim->is_removal ? "removal" : "deploy", *claim->actor != 0 ? " by " : "",
-		claim->actor, kind, subject.name);
+		causes[claim->cause], *claim->actor != 0 ? " by " : "", claim->actor, kind,
+		subject.name);
 }
 
 static int check_subject(const struct judge *j, struct deploy_subject subject, struct sw_error *err)
@@ -129,32 +134,47 @@ static int check_subject(const struct judge *j, struct deploy_subject subject, s
 }
 
 /* A restart, a new try, or a new version of a secret leaves a service as its last deploy wanted it. */
-static bool overrides_spec(const struct deployment *d, const Pb__Service *old,
-			   const Pb__Service *new)
+static bool changes_what_runs(struct spec_changes changes)
 {
-	const struct spec_changes changes = spec_changes_find(old->spec, new->spec);
+	return changes.settings || changes.digest || changes.files || changes.volumes;
+}
 
-	if (changes.settings || changes.digest || changes.files)
-		return true;
-	return changes.replicas || changes.volumes ||
-	       deployment_get_note(d, old->id).renewal == PB__PLAN_REASON__PLAN_REASON_FORCED;
+/* Only `scale` and `stop` have an opinion on this. Two deploys may both start a service. */
+static int check_task_count(const struct judge *j, struct deploy_subject service,
+			    struct sw_error *err)
+{
+	const struct deploy_claim claim = deploy_order_find(
+		order_of(j->control),
+		(struct deploy_subject){service.stack, PB__KIND__KIND_TASK, service.name});
+	bool is_later = j->number != 0 && claim.number > j->number;
+
+	if (is_later && (claim.cause == CLAIM_SCALE || claim.cause == CLAIM_STOP))
+		return refuse(service, &claim, err);
+	return 0;
 }
 
 static int check_service(const struct judge *j, const struct deployment *d,
 			 const Pb__PlanItem *item, struct sw_error *err)
 {
 	const Pb__Service *new = store_tx_find_by_name(d->tx, PB__KIND__KIND_SERVICE, item->name);
-
-	if (sw_streq(item->action, PLAN_START) || !deployment_selects(d, new->spec))
-		return 0;
-	if (sw_streq(item->action, PLAN_UPDATE) &&
-	    !overrides_spec(d, store_service(d->store, new->id), new))
-		return 0;
 	/* The job of a hook is a part of its service. */
-	return check_subject(j,
-			     (struct deploy_subject){d->spec->name, PB__KIND__KIND_SERVICE,
-						     spec_declared_name(new->spec)},
-			     err);
+	const struct deploy_subject subject = {d->spec->name, PB__KIND__KIND_SERVICE,
+					       spec_declared_name(new->spec)};
+
+	if (!deployment_selects(d, new->spec))
+		return 0;
+	if (sw_streq(item->action, PLAN_START))
+		return check_task_count(j, subject, err);
+	if (!sw_streq(item->action, PLAN_UPDATE))
+		return check_subject(j, subject, err);
+	const struct spec_changes changes =
+		spec_changes_find(store_service(d->store, new->id)->spec, new->spec);
+	bool is_forced =
+		deployment_get_note(d, new->id).renewal == PB__PLAN_REASON__PLAN_REASON_FORCED;
+
+	if (changes.replicas)
+		return check_subject(j, subject, err) ?: check_task_count(j, subject, err);
+	return changes_what_runs(changes) || is_forced ? check_subject(j, subject, err) : 0;
 }
 
 /* Routes change only with their services, and a deploy takes nothing from a volume. */
@@ -292,8 +312,8 @@ static void record_stack_write(const struct control *c, struct claimant *who,
 {
 	if (request->descriptor != &pb__stack_apply_request__descriptor) {
 		who->claim.number = number_of(c, /* turn */ NULL);
-		who->claim.is_removal =
-			request->descriptor != &pb__stack_rollback_request__descriptor;
+		if (request->descriptor != &pb__stack_rollback_request__descriptor)
+			who->claim.cause = CLAIM_REMOVAL;
 		deploy_order_claim_stack(who->order, who->stack, NULL, 0, &who->claim);
 		return;
 	}
@@ -304,17 +324,40 @@ static void record_stack_write(const struct control *c, struct claimant *who,
 		claim_deploy(who, r, (const Pb__StackApplyReply *)reply);
 }
 
-static void record_removed_service(const struct control *c, struct claimant *who, uint64_t id)
+static void record_service_write(const struct control *c, struct claimant *who, uint64_t id,
+				 enum claim_cause cause)
 {
 	const Pb__Service *s = store_service(c->env.store, id);
 	const Pb__Stack *stack = store_stack(c->env.store, s->stack_id);
+	bool is_about_tasks = cause == CLAIM_SCALE || cause == CLAIM_STOP;
 
 	if (stack == NULL || s->one_off)
 		return;
 	who->stack = stack->name;
 	who->claim.number = number_of(c, /* turn */ NULL);
-	who->claim.is_removal = true;
-	claim(who, PB__KIND__KIND_SERVICE, s->spec->name);
+	who->claim.cause = cause;
+	claim(who, is_about_tasks ? PB__KIND__KIND_TASK : PB__KIND__KIND_SERVICE, s->spec->name);
+}
+
+/* Unlike a deploy, this claims only what it changes: programs repeat such calls every few minutes. */
+static void record_edited_service(const struct control *c, struct claimant *who,
+				  const struct store_tx *tx, uint64_t id)
+{
+	const Pb__Service *new = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
+	const struct spec_changes changes =
+		spec_changes_find(store_service(c->env.store, id)->spec, new->spec);
+
+	if (changes_what_runs(changes))
+		record_service_write(c, who, id, CLAIM_UPDATE);
+	else if (changes.replicas)
+		record_service_write(c, who, id, CLAIM_SCALE);
+}
+
+static void record_action(const struct control *c, struct claimant *who,
+			  const Pb__ServiceActionRequest *r, const Pb__ServiceActionReply *reply)
+{
+	if (r->action == PB__TASK_ACTION__TASK_ACTION_STOP)
+		record_service_write(c, who, reply->service_id, CLAIM_STOP);
 }
 
 static void record_named_image(const struct control *c, struct claimant *who,
@@ -328,8 +371,9 @@ static void record_named_image(const struct control *c, struct claimant *who,
 		claim(who, PB__KIND__KIND_IMAGE, r->owner->service);
 }
 
-void overtaking_record(struct control *c, const struct ctl_write_method *w,
-		       const ProtobufCMessage *request, const ProtobufCMessage *reply)
+void overtaking_record(struct control *c, const struct store_tx *tx,
+		       const struct ctl_write_method *w, const ProtobufCMessage *request,
+		       const ProtobufCMessage *reply)
 {
 	struct claimant who = {order_of(c), overtaking_stack_of(c->env.store, w, request)};
 
@@ -337,7 +381,12 @@ void overtaking_record(struct control *c, const struct ctl_write_method *w,
 	if (who.stack != NULL)
 		record_stack_write(c, &who, request, reply);
 	else if (w->build == ctl_tx_for_service_remove)
-		record_removed_service(c, &who, ((const Pb__IdReply *)reply)->id);
+		record_service_write(c, &who, ((const Pb__IdReply *)reply)->id, CLAIM_REMOVAL);
+	else if (w->build == ctl_tx_for_service_update || w->build == ctl_tx_for_service_scale)
+		record_edited_service(c, &who, tx, ((const Pb__IdReply *)reply)->id);
+	else if (w->build == ctl_tx_for_service_action)
+		record_action(c, &who, (const Pb__ServiceActionRequest *)request,
+			      (const Pb__ServiceActionReply *)reply);
 	else if (w->build == ctl_tx_for_image_add_names)
 		record_named_image(c, &who, (const Pb__ImageAddNamesRequest *)request);
 	deploy_order_trim(who.order);

@@ -23,5 +23,6 @@ int overtaking_check_deploy(const struct deployment *d, struct sw_error *err) SW
 int overtaking_check_image(const struct control *c, const Pb__ImageAddNamesRequest *r,
 			   struct sw_error *err) SW_MUST_CHECK;
 /** Records what c->writer's write claims, if anything. Call it once that has passed all checks. */
-void overtaking_record(struct control *c, const struct ctl_write_method *w,
-		       const ProtobufCMessage *request, const ProtobufCMessage *reply);
+void overtaking_record(struct control *c, const struct store_tx *tx,
+		       const struct ctl_write_method *w, const ProtobufCMessage *request,
+		       const ProtobufCMessage *reply);

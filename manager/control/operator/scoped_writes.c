@@ -240,7 +240,7 @@ int ctl_build_write(struct control *c, const struct rights *rights,
 	/* A dry run is allowed while a preview's data is being copied, so this is no part of ctl_check_tx. */
 	rc = rc ?: preview_check_data_tx(tx, err);
 	if (rc == 0 && !is_held)
-		overtaking_record(c, w, request, reply);
+		overtaking_record(c, tx, w, request, reply);
 	c->writer = NULL;
 	if (is_held)
 		return 0;

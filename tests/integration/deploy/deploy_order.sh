@@ -75,6 +75,16 @@ check "the deploy of web succeeds" [ "$slow_status" = 0 ]
 check "web runs its release" runs web r5
 check "api runs its release" runs api r6
 
+echo "== a service that is stopped meanwhile stays stopped"
+check "a deploy begins to build" begin_slow_up late web
+check "the database is stopped" ctl n3 compose -f r1/compose.yaml stop db
+end_slow_up late
+check "the deploy fails" [ "$slow_status" = 1 ]
+check "it says why" output_matches "overtaken: a stop .*shop_db.*run the command again" cat slow.log
+check "the database does not run" not ctl n1 exec shop_db true
+check "the same command then succeeds" up late web
+check "and starts it" ctl n1 exec shop_db true
+
 echo "== a killed client holds nothing"
 check "release 7 begins to build" begin_slow_up r7 web
 kill -KILL "$(<slow.pid)"
