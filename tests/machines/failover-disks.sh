@@ -140,6 +140,8 @@ run_upgrade() {
 	must "its half loses a block" zero_first_block "$standby" damaged
 	must "the other nodes are upgraded" in_parallel "$primary n3" install_release
 	must "the data format is upgraded" eventually ctl n3 update --data-format-upgrade now
+	cut_power "$standby" # otherwise the halves are next compared in a week
+	repair
 	must "the difference is found" eventually output_matches 'two copies that differed' status_text
 	must "the standby's copy is kept" eventually has_file "$standby" mixed "$kept_dir"
 	check "as it was" output_matches 'differ: (byte|char) 1,' not has_file "$standby" damaged "$kept_dir"
