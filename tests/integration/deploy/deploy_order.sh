@@ -81,7 +81,7 @@ check "the database is stopped" ctl n3 compose -f r1/compose.yaml stop db
 end_slow_up late
 check "the deploy fails" [ "$slow_status" = 1 ]
 check "it says why" output_matches "overtaken: a stop .*shop_db.*run the command again" cat slow.log
-check "the database does not run" not ctl n1 exec shop_db true
+check "the database does not run" output_is "" ctl n3 compose -f r1/compose.yaml ps -q --status running db
 check "the same command then succeeds" up late web
 check "and starts it" ctl n1 exec shop_db true
 
