@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/data/copies.h"
+#include "manager/data/loose_data.h"
 #include "manager/store/lone_keys.h"
 #include "manager/volumes/row.h"
 #include "proto/data/held_data.h"
@@ -37,6 +38,16 @@ static void warn_about_lone_keys(const struct store_tx *tx, Pb__IdReply *reply)
 
 	if (text != NULL)
 		msg_add(&reply->warnings, &reply->n_warnings, text);
+}
+
+static int check_tasks_can_leave(const struct store *s, const Pb__Node *n, struct sw_error *err)
+{
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = store_next_node_task(s, n->id, &it)) != NULL;)
+		if (loose_data_check_can_leave(s, t, err) != 0)
+			return sw_wrap(err, "%s has not been drained", row_node_name(s, n->id));
+	return 0;
 }
 
 int ctl_tx_for_node_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -78,6 +89,11 @@ int ctl_tx_for_node_update(struct control *c, struct store_tx *tx, const Protobu
 				       : ", but it is down: start it first");
 	if (msg_equal(&old->spec->base, &r->spec->base))
 		return 0;
+	bool begins_drain = r->spec->availability == PB__AVAILABILITY__DRAIN &&
+			    old->spec->availability != PB__AVAILABILITY__DRAIN;
+
+	if (begins_drain && check_tasks_can_leave(c->env.store, old, err) != 0)
+		return err->code;
 	if (r->spec->role == PB__NODE_ROLE__MANAGER && old->spec->role == PB__NODE_ROLE__WORKER)
 		warn_about_lone_keys(tx, (Pb__IdReply *)reply);
 	node = store_tx_edit(tx, PB__KIND__KIND_NODE, old->id);

@@ -111,6 +111,10 @@ void second_writers_find(struct data_review *r);
 void splits_find(struct data_review *r);
 void overlaps_find(struct data_review *r);
 void loose_data_find(struct data_review *r);
+/* Ends a refusal that has no room for the risk's advice. It takes the service's name. */
+#define LOOSE_DATA_HINT                                                                         \
+	"To see how to keep it, or how to mark it as disposable, run: swarmctl service update " \
+	"--force %s"
 void moved_data_find(struct data_review *r);
 /** Whether PGDATA or its like puts the service's files into the data `name`, among these places. */
 bool moved_data_is_in(const Pb__Service *s, const struct places *places, const char *name);

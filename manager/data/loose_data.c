@@ -2,12 +2,13 @@
  * A program without a volume at the right path keeps its database in its container, and loses it at
  * the first update. Nodes look for such databases by themselves, so that a routine deploy need not ask.
  */
-#include "manager/data/internal.h"
+#include "manager/data/loose_data.h"
 
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/str.h"
 #include "base/units.h"
+#include "manager/data/internal.h"
 #include "proto/container.h"
 #include "proto/data/access.h"
 #include "proto/data/held_data.h"
@@ -134,8 +135,7 @@ static char **ask_for_database(struct data_review *r, const Pb__Task *t)
 	return path != NULL ? sw_strv_add(NULL, path) : NULL;
 }
 
-/* A node that has restarted no longer says what it had seen in a stopped container. */
-static char **list_databases(struct data_review *r, const Pb__Task *t)
+static char **list_reported_databases(const Pb__Task *t)
 {
 	char **paths = NULL;
 
@@ -143,6 +143,14 @@ static char **list_databases(struct data_review *r, const Pb__Task *t)
 		if (sw_streq(t->diagnoses[i]->code, "database-in-container") &&
 		    t->diagnoses[i]->n_words > 0)
 			paths = sw_strv_add(paths, t->diagnoses[i]->words[0]);
+	return paths;
+}
+
+/* A node that has restarted no longer says what it had seen in a stopped container. */
+static char **list_databases(struct data_review *r, const Pb__Task *t)
+{
+	char **paths = list_reported_databases(t);
+
 	return paths == NULL && task_is_stopped(t) ? ask_for_database(r, t) : paths;
 }
 
@@ -202,4 +210,28 @@ void loose_data_find(struct data_review *r)
 		if (c->new != NULL ? discards_containers(r, c) : may_rename)
 			judge_change(r, &(struct service_change){c->old, c->new ?: c->old});
 	}
+}
+
+int loose_data_check_can_leave(const struct store *s, const Pb__Task *t, struct sw_error *err)
+{
+	const Pb__Service *service = store_service(s, t->service_id);
+
+	if (!task_counts_as_replica(t) || !service_has_places(service) || service_is_job(service) ||
+	    service->spec->task->is_preview)
+		return 0;
+	sw_autostrv char **paths = list_reported_databases(t);
+
+	for (size_t i = 0; i < sw_strv_len(paths); i++) {
+		const char *name = service->spec->name;
+		bool is_named = *paths[i] == '/';
+
+		if (!is_marked_disposable(service, paths[i]) &&
+		    !looks_like_cache(service, paths[i]))
+			return sw_fail(
+				err, SW_EPRECOND,
+				"service %s would lose its database%s%.100s, which is in the "
+				"container itself. " LOOSE_DATA_HINT,
+				name, is_named ? " " : "", is_named ? paths[i] : "", name);
+	}
+	return 0;
 }

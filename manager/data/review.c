@@ -349,9 +349,7 @@ int review_file_update(struct store_tx *tx, struct sw_error *err)
 		return 0;
 	const Pb__Risk *risk = r.report->risks[0];
 
-	return sw_fail(err, SW_EPRECOND,
-		       "nothing was changed: %.220s. To see how to keep it, or how to mark it as "
-		       "disposable, run: swarmctl service update --force %s",
+	return sw_fail(err, SW_EPRECOND, "nothing was changed: %.220s. " LOOSE_DATA_HINT,
 		       risk->text, risk->service);
 }
 

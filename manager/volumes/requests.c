@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "manager/data/claims.h"
 #include "manager/data/copies.h"
+#include "manager/data/loose_data.h"
 #include "manager/store/access.h"
 #include "manager/volumes/backup/left_out.h"
 #include "manager/volumes/backup/project_data.h"
@@ -173,6 +174,25 @@ static int check_all_data_moves(const struct store_tx *tx, const Pb__VolumeGroup
 		       x.other_data->last_user, other, members_why_not(tx, x.other_data));
 }
 
+static int check_tasks_can_leave(const struct store_tx *tx, const Pb__VolumeGroup *g,
+				 struct sw_error *err)
+{
+	const struct store *s = store_tx_get_store(tx);
+	struct store_iter it = {0};
+
+	for (const Pb__Task *t; (t = members_next_task(tx, g, g->primary_id, &it)) != NULL;) {
+		const Pb__Service *old = store_service(s, t->service_id);
+		const Pb__Service *new = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
+		/* A deploy that replaces the container has a risk for that, which a yes accepts. */
+		bool is_replaced = old == NULL || new == NULL || new->removing ||
+				   new->revision_id != old->revision_id;
+
+		if (!is_replaced && loose_data_check_can_leave(s, t, err) != 0)
+			return err->code;
+	}
+	return 0;
+}
+
 static int begin_move(struct store_tx *tx, Pb__VolumeGroup *g, uint64_t target_id,
 		      Pb__VolumeReply *reply, struct sw_error *err)
 {
@@ -247,6 +267,7 @@ int volumes_move(struct store_tx *tx, const struct sched *sched, const Pb__Volum
 		return rc;
 	rc = check_primary_can_serve(s, g, err)
 		     ?: check_all_data_moves(tx, g, r->leave_other_data, err)
+		     ?: check_tasks_can_leave(tx, g, err)
 		     ?: pick_node(tx, sched, g, r->node, &target_id, err)
 		     ?: begin_move(tx, g, target_id, reply, err);
 	return rc != 0 ? sw_wrap(err, "can't move %s", r->volume) : 0;

@@ -328,6 +328,77 @@ static void a_new_secret_discards_no_database(void **state)
 	assert_int_equal(update_key(), 0);
 }
 
+static int set_availability(const char *node, const char *spec)
+{
+	sw_automsg Pb__IdReply *reply = msg_new(&pb__id_reply__descriptor);
+	sw_autofree char *text = sw_asprintf("ref: %s spec { availability: %s }", node, spec);
+
+	return request(ctl_tx_for_node_update, &pb__node_update_request__descriptor, text, reply);
+}
+
+static void a_drain_discards_no_database(void **state)
+{
+	(void)state;
+	up(APP("app:1", ""));
+	see_database("/app/notes.db");
+	assert_int_equal(set_availability("n1", "DRAIN"), SW_EPRECOND);
+	assert_has(w->err.msg, "service shop_app would lose its database /app/notes.db");
+	assert_int_equal(set_availability("n1", "PAUSE"), 0);
+	assert_int_equal(set_availability("n1", "DRAIN"), SW_EPRECOND);
+	assert_int_equal(set_availability("n2", "DRAIN"), 0);
+	up(APP("app:1", DISPOSABLE("/app")));
+	assert_int_equal(set_availability("n1", "DRAIN"), 0);
+}
+
+static void caches_hold_up_no_drain(void **state)
+{
+	(void)state;
+	up(APP("app:1", ""));
+	see_database("/data/dump.rdb");
+	assert_int_equal(set_availability("n1", "DRAIN"), 0);
+	assert_int_equal(set_availability("n1", "ACTIVE"), 0);
+	up(WITH_IMAGE("shop_app", "replicas: 2", "app:1", ""));
+	see_database("/app/sessions.db");
+	assert_int_equal(set_availability("n1", "DRAIN"), 0);
+}
+
+#define ANYWHERE(name, settings) \
+	SERVICE_WITH(name, COMPOSE " " settings, "", VOLUME_AT("va", "/data"))
+
+static int move_volume(void)
+{
+	sw_automsg Pb__VolumeReply *reply = msg_new(&pb__volume_reply__descriptor);
+
+	return request(ctl_tx_for_volume_move, &pb__volume_move_request__descriptor, "volume: va",
+		       reply);
+}
+
+static void a_move_discards_no_database(void **state)
+{
+	(void)state;
+	up(ANYWHERE("shop_app", "") ANYWHERE("shop_worker", ""));
+	see_database("/app/notes.db");
+	up(ANYWHERE("shop_app", DISPOSABLE("/app")) ANYWHERE("shop_worker", ""));
+	assert_int_equal(move_volume(), SW_EPRECOND);
+	assert_has(w->err.msg, "service shop_worker would lose its database /app/notes.db");
+	up(ANYWHERE("shop_app", DISPOSABLE("/app")) ANYWHERE("shop_worker", DISPOSABLE("/")));
+	assert_int_equal(move_volume(), 0);
+}
+
+#define PINNED(name, node, volume)                                                            \
+	SERVICE_WITH(name, COMPOSE, "placement { constraints: \"node.hostname==" node "\" }", \
+		     VOLUME_AT(volume, "/data"))
+#define JOINED(name) \
+	SERVICE_WITH(name, COMPOSE, "", VOLUME_AT("va", "/data") VOLUME_AT("vb", "/more"))
+
+static void a_deploy_that_moves_data_needs_only_its_yes(void **state)
+{
+	(void)state;
+	up(PINNED("shop_app", "n1", "va") PINNED("shop_worker", "n2", "vb"));
+	see_database("/app/notes.db");
+	assert_has(apply("", JOINED("shop_app") JOINED("shop_worker")), "Moving volume");
+}
+
 static void a_routine_update_takes_one_call(void **state)
 {
 	(void)state;
@@ -376,6 +447,10 @@ int main(void)
 		CASE(each_database_counts),
 		CASE(so_do_no_replicas_and_another_name),
 		CASE(a_new_secret_discards_no_database),
+		CASE(a_drain_discards_no_database),
+		CASE(caches_hold_up_no_drain),
+		CASE(a_move_discards_no_database),
+		CASE(a_deploy_that_moves_data_needs_only_its_yes),
 		CASE(a_routine_update_takes_one_call),
 		CASE(the_dump_of_redis_is_a_cache),
 		CASE(the_databases_of_replicas_are_caches),

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/control/internal.h"
+#include "manager/data/loose_data.h"
 #include "manager/sched/holders.h"
 #include "manager/store/completion.h"
 #include "manager/volumes/data/listing.h"
@@ -134,6 +135,18 @@ static void add_bound_services(const struct store *s, uint64_t node_id, Pb__Data
 	}
 }
 
+static void add_loose_databases(const struct store *s, uint64_t node_id, Pb__DataListReply *reply)
+{
+	struct store_iter it = {0};
+	struct sw_error why;
+
+	for (const Pb__Task *t; (t = store_next_node_task(s, node_id, &it)) != NULL;)
+		if (loose_data_check_can_leave(s, t, &why) != 0)
+			listing_add(reply, "database inside",
+				    store_service(s, t->service_id)->spec->name, sw_strdup(why.msg))
+				->holds_tasks = true;
+}
+
 /* image_copies.c has another node fetch those that services use. */
 static void add_built_images(const struct store *s, uint64_t node_id, Pb__DataListReply *reply)
 {
@@ -225,6 +238,7 @@ static int list_node(const struct control *c, const Pb__DataListRequest *r,
 	add_repositories(s, n->id, reply);
 	add_built_images(s, n->id, reply);
 	add_bound_services(s, n->id, reply);
+	add_loose_databases(s, n->id, reply);
 	add_ways_back(s, n->id, reply);
 	add_vote(c, n, reply);
 	return 0;

@@ -61,6 +61,8 @@ check "scaling to 0 stops" exits_with 7 laptop service scale notes_app=0
 check "a new secret is refused" output_matches "loses its database.*service update --force notes_app" not set_key
 check "that command stops" exits_with 7 keep laptop service update --force notes_app
 check "and says how to keep the second database too" said "saved2.tar"
+check "a drain is refused" output_matches "notes_app would lose its database" not laptop node update --availability drain n1
+check "a retirement lists it" output_matches "database inside notes_app: would be stranded" not laptop node retire --dry-run n1
 check "one is disposable" laptop service update --label-add swarm.data:/a=disposable notes_app
 check "the other still counts" output_matches "loses its database /b/users.db" not set_key
 check "the container has stayed" output_is "$task" laptop service ps -q notes_app
